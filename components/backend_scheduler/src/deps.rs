@@ -85,6 +85,9 @@ pub trait TraceHider {
         has_blocks: bool,
     ) -> LocalBoxFuture<'a, Result<Hiding, SchedulerRefusal>>;
 
+    /// Whether [`Self::hide`] finds these traces itself. Otherwise only workers do, block by block.
+    fn can_hide(&self, criteria: &Criteria) -> bool;
+
     /// This instance has acquired the lease: what it knows of redactions is outdated.
     fn reset(&self);
 
@@ -96,9 +99,9 @@ pub trait TraceHider {
     ) -> LocalBoxFuture<'a, LogProgress>;
 
     /// A redaction is done. Its traces stay hidden until what was acknowledged by now has been checked too.
-    fn finish(&self, redaction: (&str, &str), examined: HashSet<Uuid>);
+    fn finish(&self, batch: &str, examined: HashSet<Uuid>);
 
-    /// Takes the next step to release the hidden traces of each tenant without a running redaction. Called again and again.
+    /// Takes the next step to release the hidden traces of each batch that is not running. Called again and again.
     fn release_finished<'a>(
         &'a self,
         is_running: &'a dyn Fn(&str) -> bool,

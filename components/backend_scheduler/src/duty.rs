@@ -198,7 +198,7 @@ impl Inner {
         comparisons: Comparisons,
     ) -> (BlockSelection, Arrivals) {
         let limits = CompactionOverrides::of(&self.deps.limits, tenant);
-        if limits.compaction_disabled || self.state.borrow().batches.applies_to(tenant) {
+        if limits.compaction_disabled {
             return (BlockSelection::default(), arrivals.unwrap_or_default());
         }
         let settings = &self.config.settings;
@@ -313,7 +313,7 @@ impl Inner {
                 && !job.blocks().is_empty()
                 && job.failures >= FAILURES_WITHOUT_INPUT;
             let may_go = may_lack_input || (is_done && job.ended <= before);
-            if may_go && !awaited(&state, job) {
+            if may_go && !state.batches.awaits(job) {
                 old.insert((Arc::clone(&job.tenant), job.id.clone()));
             }
         }
@@ -333,12 +333,6 @@ impl Inner {
         }
         listed
     }
-}
-
-/// Whether a redaction waits for what became of a job.
-fn awaited(state: &crate::state::State, job: &Job) -> bool {
-    let batch = state.batches.get(&job.tenant);
-    batch.is_some_and(|batch| batch.skipped.contains(&job.id))
 }
 
 /// Whether another block is going to be listed in the place of a job's blocks.

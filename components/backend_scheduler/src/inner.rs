@@ -284,9 +284,12 @@ impl Inner {
     }
 
     pub(crate) fn redaction_waits(&self) -> Vec<RedactionWait> {
-        let is_active = self.check_open().is_ok();
-        let waits = is_active.then(|| self.deps.hider.waits());
-        waits.unwrap_or_default()
+        if self.check_open().is_err() {
+            return Vec::new();
+        }
+        let (state, mut waits) = (self.state.borrow(), self.deps.hider.waits());
+        waits.extend(state.batches.obstacles(&state.jobs));
+        waits
     }
 
     /// Copies an object that is no longer understood beside it, before it is written anew.

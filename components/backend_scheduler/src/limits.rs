@@ -66,6 +66,9 @@ pub const MOST_FAILURES: u32 = 8;
 pub const PAUSE_FIRST: Duration = Duration::from_secs(60);
 pub const PAUSE_MOST: Duration = Duration::from_secs(3600);
 
+/// The longest pause of a redaction's job. The redaction ends that long after its block was repaired or has expired.
+pub const REDACTION_PAUSE_MOST: Duration = Duration::from_secs(600);
+
 /// Somebody who does not write the lease for so long has lost it.
 pub const LEASE: Duration = Duration::from_secs(60);
 

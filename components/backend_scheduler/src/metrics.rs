@@ -169,7 +169,7 @@ impl Metrics {
             ),
             overdue_redactions: gauge(
                 "vivace_backend_scheduler_overdue_redactions",
-                "Redactions that have waited too long for Kafka, the object store, a block builder or a sampler.",
+                "Redactions that have waited too long for Kafka, the object store, a block builder, a sampler or an unreadable block.",
             ),
         }
     }

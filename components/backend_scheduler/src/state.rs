@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 use vivace_config::blocks::backend_work::BackendScheduler;
+use vivace_protocol::backend_work::FailureKind;
 use vivace_protocol::backend_work::Outcome;
 use vivace_protocol::tempopb::backend_scheduler::JobType;
 use vivace_tenants::ShardLimits;
@@ -29,6 +30,8 @@ pub(crate) struct State {
     pub heard: Heard,
     /// Which kind of job goes first next time.
     pub turn: usize,
+    /// When retention last had its turn. The turn lasts until each tenant that was due before then has had its job.
+    pub retention_turn_at: i64,
     /// Until then no wide merges are planned: a worker that can't do them has asked for a job.
     pub narrow_until: i64,
 }
@@ -51,7 +54,7 @@ pub(crate) struct Ended {
 }
 
 impl State {
-    /// Gives a worker the next job. Redaction, retention and compaction take turns, so that none of them waits for all of another.
+    /// Gives a worker the next job. Redaction, retention, retention policies and compaction take turns, so that none of them waits for all of another.
     pub(crate) fn give(
         &mut self,
         asking: Asking<'_>,
@@ -66,11 +69,20 @@ impl State {
             self.jobs.change(&id, |job| job.start(asking.worker, now));
             return Some(id);
         }
-        for step in 0..3 {
-            let kind = (self.turn + step) % 3;
+        // With one tenant for each merge, long merges would keep the last of many tenants waiting for days.
+        if let Some(id) = self.next_retention(limits, self.retention_turn_at.min(now) - 1, now) {
+            self.jobs.change(&id, |job| job.start(asking.worker, now));
+            return Some(id);
+        }
+        for step in 0..4 {
+            let kind = (self.turn + step) % 4;
             let job = match kind {
                 0 => self.next_redaction(now),
-                1 => (self.next_retention(limits, now)).or_else(|| self.next_look(asking, now)),
+                1 => {
+                    self.retention_turn_at = now;
+                    self.next_retention(limits, now, now)
+                }
+                2 => self.next_look(asking, now),
                 _ => self.next_compaction(asking, limits, now),
             };
             if let Some(id) = job {
@@ -86,25 +98,31 @@ impl State {
         self.batches.next(now)
     }
 
-    fn next_retention(&mut self, limits: &ShardLimits, now: i64) -> Option<String> {
-        let batches = &self.batches;
-        let may = |tenant: &str| {
-            !CompactionOverrides::of(limits, tenant).compaction_disabled
-                && !batches.applies_to(tenant)
-        };
+    fn next_retention(&mut self, limits: &ShardLimits, due_by: i64, now: i64) -> Option<String> {
+        let may = |tenant: &str| !CompactionOverrides::of(limits, tenant).compaction_disabled;
         let later = now.saturating_add(nanos(RETENTION_LATER));
-        let tenant = self.retention.next(now, later, may)?;
+        let tenant = self.retention.next(due_by, later, may)?;
         Some(self.add(&tenant, Task::Retention, now))
     }
 
     /// A block that may have expired traces, if nobody else has it. Tempo's workers would only write it again.
     fn next_look(&mut self, asking: Asking<'_>, now: i64) -> Option<String> {
         let (jobs, batches) = (&self.jobs, &self.batches);
+        // A merge that cannot read one input must not keep the expired traces of the others.
+        let gives_way = |job: &Job, block: &Uuid| {
+            job.has_failed_to_read()
+                && job.failure != FailureKind::UnreadableInput(*block)
+                && !batches.awaits(job)
+        };
         let is_free = |tenant: &str, block: &Uuid| {
-            !batches.applies_to(tenant) && jobs.holder(tenant, block).is_none()
+            jobs.holder(tenant, block)
+                .is_none_or(|job| gives_way(job, block))
         };
         let next = asking.merges_any.then(|| self.looks.next(is_free));
         let (tenant, block) = next.flatten()?;
+        if let Some(failed) = jobs.holder(&tenant, &block).map(|job| job.id.clone()) {
+            self.jobs.forget(&failed);
+        }
         let task = Task::Compaction {
             inputs: vec![block],
             outputs: Vec::new(),
@@ -122,13 +140,12 @@ impl State {
         if let Some(id) = self.compaction_again(asking, limits, now) {
             return Some(id);
         }
-        let (jobs, batches) = (&self.jobs, &self.batches);
+        let jobs = &self.jobs;
         let (tenant, candidate) = self.plans.next(|tenant, candidate| {
             // It was chosen a while ago.
             let is_free = |block| jobs.holder(tenant, block).is_none();
             (asking.merges_any || !candidate.is_mixed)
                 && (asking.merges_wide || !candidate.is_wide)
-                && !batches.applies_to(tenant)
                 && candidate.inputs.iter().all(is_free)
         })?;
         let task = Task::Compaction {
@@ -150,10 +167,12 @@ impl State {
         let due = due.take_while(|(again_at, _)| *again_at <= now);
         let may = |(_, id): &&(i64, String)| {
             self.jobs.get(id).is_none_or(|job| {
-                (asking.merges_any || !matches!(job.task, Task::Compaction { is_mixed: true, .. }))
-                    // A look at one block is part of retention.
-                    && !(is_compactor(asking.worker) && job.blocks().len() < 2)
-                    && self.batches.lets_end(job)
+                let can_merge = asking.merges_any
+                    || !matches!(job.task, Task::Compaction { is_mixed: true, .. });
+                // A look at one block is part of retention.
+                let takes_kind = !is_compactor(asking.worker) || job.blocks().len() > 1;
+                can_merge
+                    && takes_kind
                     && !CompactionOverrides::of(limits, &job.tenant).compaction_disabled
             })
         };

@@ -57,9 +57,9 @@ impl Scheduler {
             return self.submit(tenant, criteria, false, true).await;
         }
         // Hidden traces would not be counted.
-        self.inner.check_no_redaction(tenant)?;
+        let is_stalled = self.inner.check_may_follow(tenant, &criteria)?;
         let traces = self.inner.deps.hider.count(tenant, &criteria).await;
-        let submitted = match dry_run && traces == Some(0) {
+        let submitted = match dry_run && (traces == Some(0) || (is_stalled && traces.is_some())) {
             true => Submitted::default(),
             false => match self.redact(tenant, criteria, dry_run).await {
                 Err(SchedulerRefusal::NoBlocks { .. }) if traces == Some(0) => Submitted::default(),
@@ -98,12 +98,18 @@ impl Scheduler {
         let criteria = Arc::new(criteria);
         let id: Arc<str> = crate::new_id().into();
         let tenant: Arc<str> = tenant.into();
-        inner.check_no_redaction(&tenant)?;
+        if dry_run {
+            inner.check_no_redaction(&tenant)?;
+        }
+        inner.check_may_follow(&tenant, &criteria)?;
         {
-            let mut state = inner.state.borrow_mut();
-            // From now on nothing else begins for this tenant.
+            let state = &mut *inner.state.borrow_mut();
             let (id, tenant) = (Arc::clone(&id), Arc::clone(&tenant));
-            let batch = Batch::new(id, tenant, Arc::clone(&criteria), dry_run, now());
+            let mut batch = Batch::new(id, tenant, Arc::clone(&criteria), dry_run, now());
+            if let Some(mut stalled) = state.batches.remove(&batch.tenant) {
+                batch.inherit(&mut stalled, &mut state.jobs);
+                batch.predecessor = Some(Box::new(stalled));
+            }
             state.batches.add(batch);
         }
         let _undo = Undo {
@@ -111,15 +117,10 @@ impl Scheduler {
             tenant: &tenant,
             batch: &id,
         };
+        let has_blocks = without.is_none() || !inner.deps.blocklist.unreadable(&tenant).is_empty();
         let hiding = match dry_run {
             true => Hiding::default(),
-            false => {
-                (inner
-                    .deps
-                    .hider
-                    .hide((&tenant, &id), &criteria, without.is_none()))
-                .await?
-            }
+            false => (inner.deps.hider.hide((&tenant, &id), &criteria, has_blocks)).await?,
         };
         let traces = hiding.matched.filter(|_| needs_match);
         if traces == Some(0) {
@@ -179,6 +180,26 @@ impl Inner {
         }
     }
 
+    /// Refuses a redaction while the tenant has another, unless that is stalled: workers remove all hidden traces, so the new one does
+    /// the rest of its work. Returns whether there is such a one.
+    fn check_may_follow(
+        &self,
+        tenant: &str,
+        criteria: &Criteria,
+    ) -> Result<bool, SchedulerRefusal> {
+        let (state, hider) = (self.state.borrow(), &self.deps.hider);
+        match state.batches.get(tenant) {
+            Some(batch)
+                if batch.is_stalled(&state.jobs)
+                    && hider.can_hide(&batch.criteria)
+                    && hider.can_hide(criteria) =>
+            {
+                Ok(true)
+            }
+            _ => self.check_no_redaction(tenant).map(|()| false),
+        }
+    }
+
     fn check_no_redaction(&self, tenant: &str) -> Result<(), SchedulerRefusal> {
         match self.state.borrow().batches.get(tenant) {
             None => Ok(()),
@@ -218,7 +239,10 @@ impl Inner {
                 let redacted = |job: &Job| {
                     job.stage == Stage::Succeeded && matches!(job.task, Task::Redaction { .. })
                 };
-                if !state.batches.applies_to(tenant) && holders.any(redacted) {
+                let running = state.batches.get(tenant).filter(|batch| !batch.dry_run);
+                if running.is_none_or(|batch| batch.is_stalled(&state.jobs))
+                    && holders.any(redacted)
+                {
                     return not_now(
                         "the output blocks of its last redaction are not in the blocklist yet; submit again in a few minutes",
                     );
@@ -301,10 +325,23 @@ impl Inner {
             },
         })?;
         // It is gone if the lease was lost in the meantime; whoever has it knows the redaction.
-        if let Some(batch) = self.state.borrow_mut().batches.get_mut(tenant)
+        let state = &mut *self.state.borrow_mut();
+        if let Some(batch) = state.batches.get_mut(tenant)
             && &*batch.id == id
         {
             batch.is_durable = true;
+            if let Some(stalled) = batch.predecessor.take() {
+                let earlier = Arc::clone(&stalled.id);
+                tracing::info!(
+                    tenant,
+                    batch = id,
+                    earlier = &*earlier,
+                    "a redaction has taken over the remaining blocks of a stalled one"
+                );
+                self.deps
+                    .hider
+                    .finish(&earlier, stalled.into_examined(&state.jobs));
+            }
         }
         Ok(())
     }
@@ -328,9 +365,14 @@ impl Drop for Undo<'_> {
     }
 }
 
-/// Removes all its jobs too: another redaction would skip the blocks that they hold.
+/// Removes all its jobs too: another redaction would skip the blocks that they hold. A stalled one that it has taken over goes on.
 fn forget_batch(state: &mut State, tenant: &str, id: &Arc<str>) {
-    state.batches.remove(tenant);
+    if let Some(mut batch) = state.batches.remove(tenant)
+        && let Some(mut stalled) = batch.predecessor.take()
+    {
+        stalled.inherit(&mut batch, &mut state.jobs);
+        state.batches.add(*stalled);
+    }
     let ours = |job: &&Job| matches!(&job.task, Task::Redaction { batch, .. } if batch == id);
     let jobs = state.jobs.iter().filter(ours);
     let jobs: Vec<String> = jobs.map(|job| job.id.clone()).collect();

@@ -1,17 +1,18 @@
-//! When a job may begin: it waits for a merge slot of the process, and for memory. Neither wait is endless, since a
-//! growing backlog would need more of both.
+//! When a job may begin: it waits for a merge slot of the process, and for memory. Neither wait outlasts the jobs
+//! that are running, since a growing backlog would need more of both.
 
 use std::sync::Arc;
 
 use tokio::sync::{Semaphore, SemaphorePermit};
 use vivace_block::BlockMeta;
 use vivace_shards::memory::{self, Reservation};
-use vivace_shards::time::timeout;
+use vivace_shards::time::{Instant, timeout};
 
 use crate::limits::{
     FETCHED_BYTES, MEMORY_FACTOR, MEMORY_PATIENCE, MERGE_BYTES, MERGE_MOST_BYTES, SLOT_TIMEOUT,
-    SMALL_MERGE_BYTES,
+    SMALL_MERGE_BYTES, TRACE_BYTES,
 };
+use crate::worker::Worker;
 
 /// Limits how many large merges a process runs at once. Clones share the slots.
 #[derive(Clone, Debug)]
@@ -34,7 +35,7 @@ impl MergeSlots {
 }
 
 /// A small block of repeated texts counts as much as one of its row groups takes in memory.
-pub(crate) fn input_bytes(metas: &[BlockMeta]) -> u64 {
+fn input_bytes(metas: &[BlockMeta]) -> u64 {
     let sizes = metas
         .iter()
         .map(|meta| meta.size.max(meta.decoded.row_group_bytes));
@@ -45,7 +46,7 @@ pub(crate) fn input_bytes(metas: &[BlockMeta]) -> u64 {
 ///
 /// It is at most a third of the `budget`: more would seldom be admitted, and would then leave nothing for queries. The process takes
 /// what is resident but not charged out of the budget.
-pub(crate) fn merge_bytes(metas: &[BlockMeta], budget: u64) -> u64 {
+fn merge_bytes(metas: &[BlockMeta], budget: u64) -> u64 {
     let held =
         (metas.iter().map(BlockMeta::row_group_bytes)).fold(MERGE_BYTES, u64::saturating_add);
     let batches = 3 * vivace_block_writer::compactor::limits::BATCHES_BYTES as u64;
@@ -54,8 +55,32 @@ pub(crate) fn merge_bytes(metas: &[BlockMeta], budget: u64) -> u64 {
     estimate.min(budget / 3)
 }
 
-pub(crate) async fn room(wanted: u64) -> Reservation {
-    memory::reserve(wanted, MEMORY_PATIENCE).await
+/// An estimate of the memory for searching a block chunk by chunk.
+pub(crate) fn scan_bytes(meta: &BlockMeta) -> u64 {
+    meta.total_objects
+        .saturating_mul(TRACE_BYTES)
+        .min(memory::limit() / 16)
+}
+
+pub(crate) async fn reserve(bytes: u64) -> Reservation {
+    memory::reserve_for_job(bytes.min(memory::limit() / 3), MEMORY_PATIENCE).await
+}
+
+/// The slot and the memory of a job that rewrites blocks.
+pub(crate) struct MergePermit<'w> {
+    _slot: Option<SemaphorePermit<'w>>,
+    pub memory: Reservation,
+}
+
+impl Worker {
+    /// Waits until blocks may be merged, by a job that needs `other_bytes` of memory besides.
+    pub(crate) async fn admit(&self, metas: &[BlockMeta], other_bytes: u64) -> MergePermit<'_> {
+        let queued = Instant::now();
+        let _slot = self.context.merge_slots.acquire(input_bytes(metas)).await;
+        let memory = reserve(merge_bytes(metas, memory::limit()).saturating_add(other_bytes)).await;
+        (self.metrics.queue_seconds).observe(queued.elapsed().as_secs_f64());
+        MergePermit { _slot, memory }
+    }
 }
 
 #[cfg(test)]

@@ -1,6 +1,5 @@
 //! Compaction: some blocks become one that takes their place.
 
-use std::collections::HashSet;
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
@@ -16,11 +15,10 @@ use vivace_block_reader::{OpenBlock, Ranges};
 use vivace_block_writer::compactor::{Input, merge, output_id, output_options};
 use vivace_block_writer::{Built, Sink};
 use vivace_model::TraceId;
-use vivace_shards::memory;
 use vivace_shards::time::Instant;
 use vivace_storage::{Storage, Upload};
 
-use crate::admission::{input_bytes, merge_bytes, room};
+use crate::admission::MergePermit;
 use crate::error::Error;
 use crate::limits::FILE_READ_BYTES;
 use crate::worker::Worker;
@@ -32,16 +30,17 @@ impl Worker {
         tenant: &str,
         inputs: &[Uuid],
     ) -> Result<Option<Uuid>, Error> {
-        self.replace(tenant, inputs, "", &HashSet::new()).await
+        self.replace(tenant, inputs, "", &[], None).await
     }
 
-    /// As `compact`, without some traces. The output's id follows from `purpose`, too.
+    /// As `compact`, without some traces, which are sorted. The output's id follows from `purpose`, too.
     pub(crate) async fn replace(
         &self,
         tenant: &str,
         inputs: &[Uuid],
         purpose: &str,
-        without: &HashSet<TraceId>,
+        without: &[TraceId],
+        permit: Option<MergePermit<'_>>,
     ) -> Result<Option<Uuid>, Error> {
         let storage = &self.context.storage;
         let block = output_id(tenant, inputs, purpose);
@@ -54,26 +53,32 @@ impl Worker {
         let mut metas = Vec::with_capacity(inputs.len());
         for &input in inputs {
             let meta = storage.find_settled_meta(tenant, input).await;
-            let meta = meta.map_err(Error::store("read the meta of an input block"))?;
+            let meta = meta.map_err(|source| Error::InputMeta {
+                block: input,
+                source,
+            })?;
             metas.push(meta.ok_or(Error::NotThere { block: input })?);
         }
         // An earlier attempt may have had traces that this one leaves out.
         let deleted = storage.delete_sidecar(tenant, block).await;
         deleted.map_err(Error::store("delete the sidecar of an earlier attempt"))?;
-        let queued = Instant::now();
-        let slot = self.context.merge_slots.acquire(input_bytes(&metas)).await;
-        let room = room(merge_bytes(&metas, memory::limit())).await;
-        (self.metrics.queue_seconds).observe(queued.elapsed().as_secs_f64());
+        let permit = match permit {
+            Some(permit) => permit,
+            None => self.admit(&metas, 0).await,
+        };
         let started = Instant::now();
         let Some(built) = self.merge(tenant, block, &metas, without).await? else {
             return Ok(None);
         };
         let mut meta = built.meta;
-        drop((built.blooms, built.index, room));
+        drop((built.blooms, built.index));
         if self.context.block_options(tenant).sidecar && !meta.is_small() {
-            self.write_sidecar(&meta).await;
+            permit
+                .memory
+                .cover(Box::pin(self.write_sidecar(&meta)))
+                .await;
         }
-        drop(slot);
+        drop(permit);
         meta.replaces = Some(Arc::new(Replaces {
             blocks: inputs.to_vec(),
             kept: metas.iter().any(|meta| !meta.expires_by_default()),
@@ -103,7 +108,7 @@ impl Worker {
         tenant: &str,
         block: Uuid,
         metas: &[BlockMeta],
-        without: &HashSet<TraceId>,
+        without: &[TraceId],
     ) -> Result<Option<Built>, Error> {
         let storage = &self.context.storage;
         let files: Vec<File<'_>> = metas.iter().map(|meta| File::new(storage, meta)).collect();

@@ -8,7 +8,7 @@ use vivace_redaction::Redactions;
 use vivace_storage::{Blocklist, Storage};
 use vivace_tenants::ShardLimits;
 
-use crate::MergeSlots;
+use crate::{MergeSlots, SplitWindows};
 
 /// The bucket and the settings for its blocks, on one shard. Clones share everything.
 #[derive(Clone)]
@@ -18,6 +18,7 @@ pub struct WorkerContext {
     pub blocklist: Arc<Blocklist>,
     pub redactions: Arc<Redactions>,
     pub merge_slots: MergeSlots,
+    pub split_windows: SplitWindows,
     /// Whether the configuration sets `block_retention` explicitly.
     pub has_retention: bool,
     /// The revision that new blocks name as their writer.

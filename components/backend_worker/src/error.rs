@@ -15,6 +15,11 @@ pub enum Error {
         what: &'static str,
         source: BoxError,
     },
+    #[error("cannot read the meta of an input block: {source}")]
+    InputMeta {
+        block: Uuid,
+        source: vivace_storage::Error,
+    },
     /// Somebody else has marked or deleted it, or it is not whole yet.
     #[error("block {block} to compact was not found")]
     NotThere { block: Uuid },
@@ -29,7 +34,10 @@ pub enum Error {
 impl Error {
     /// Whether the same job may succeed later.
     pub fn is_retryable(&self) -> bool {
-        matches!(self, Self::Store { .. } | Self::NotThere { .. })
+        matches!(
+            self,
+            Self::Store { .. } | Self::InputMeta { .. } | Self::NotThere { .. }
+        )
     }
 
     pub fn kind(&self) -> FailureKind {
@@ -42,6 +50,7 @@ impl Error {
             Self::Merge(MergeError::Write(WriteError::Encode(
                 EncodeError::TooLarge { .. } | EncodeError::TraceTooLarge { .. },
             ))) => FailureKind::TooLarge,
+            Self::InputMeta { block, .. } => FailureKind::UnreadableInput(*block),
             _ => FailureKind::Other,
         }
     }

@@ -18,8 +18,10 @@ mod redact;
 mod remembered;
 mod retain;
 mod search;
+mod shared_traces;
 mod sidecar;
 mod split_traces;
+mod split_windows;
 mod start;
 mod survey;
 #[cfg(test)]
@@ -30,4 +32,5 @@ mod worker;
 pub use admission::MergeSlots;
 pub use context::WorkerContext;
 pub use jobs::{CompactorJobs, JobSource, OwnScheduler, RemoteScheduler, ReplicaJobs};
+pub use split_windows::SplitWindows;
 pub use start::start_worker;

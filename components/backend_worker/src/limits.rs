@@ -39,11 +39,15 @@ pub const SLOT_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 /// What a read of a local file costs, in bytes that could be read in its place.
 pub const FILE_READ_BYTES: u64 = 16 << 10;
 
-/// How long a job waits for memory before it takes it all the same.
+/// How long a job waits for memory before it goes first, and takes it all the same if no other job runs.
 pub const MEMORY_PATIENCE: Duration = Duration::from_secs(60);
 
 /// Memory of a scan of a block for expired traces, for each trace.
 pub const TRACE_BYTES: u64 = 128;
+
+/// A scan judges one trace at once for every so many bytes of the memory budget, within these bounds.
+pub const BUDGET_BYTES_PER_SCANNED_TRACE: u64 = 8192;
+pub const SCANNED_TRACES: (u64, u64) = (1024, 65_536);
 
 /// Blocks of a tenant of which is remembered that they were looked at, and bytes of the object that has them.
 pub const REMEMBERED_BLOCKS: usize = 100_000;

@@ -1,6 +1,5 @@
 //! Redaction: a block is written again without some traces.
 
-use std::collections::HashSet;
 use std::sync::Arc;
 
 use chrono::SecondsFormat;
@@ -14,6 +13,7 @@ use vivace_protocol::backend_work::{Assigned, Criteria, Redaction};
 use vivace_shards::side;
 use vivace_shards::time::{Instant, sleep};
 
+use crate::admission::{reserve, scan_bytes};
 use crate::error::Error;
 use crate::limits::{PUBLISH_LOOK, PUBLISH_PATIENCE};
 use crate::retain::now;
@@ -35,8 +35,12 @@ impl Worker {
             .map_err(|error| Error::Search(error.to_string()))?
             .flatten();
         let meta = Arc::new(meta);
-        let found = self.traces_to_remove(&meta, wanted, redacted.as_deref());
-        let found = found.await?;
+        let memory = reserve(scan_bytes(&meta)).await;
+        let found = Box::pin(self.traces_to_remove(&meta, wanted, redacted.as_deref()));
+        let mut found = memory.cover(found).await?;
+        drop(memory);
+        found.sort_unstable();
+        found.dedup();
         let count = found.len() as u64;
         if wanted.dry_run || found.is_empty() {
             return Ok(count);
@@ -44,7 +48,7 @@ impl Worker {
         if let Some(redacted) = redacted {
             // First: once the block is replaced nobody knows any more what it had.
             let key = receipt(tenant, &redacted.batch, wanted.block);
-            let traces: Vec<TraceId> = found.iter().copied().collect();
+            let traces = found.clone();
             let (batch, of) = (redacted.batch.clone(), Arc::clone(&meta));
             // Hashing many ids would hold others up.
             let receipt = side::blocking(move || print_receipt(&batch, &of, &traces)).await;
@@ -53,9 +57,10 @@ impl Worker {
             written.await.map_err(Error::store("write the receipt"))?;
         }
         let inputs = [wanted.block];
-        let output = self.replace(tenant, &inputs, &job.id, &found).await?;
+        let output = self.replace(tenant, &inputs, &job.id, &found, None).await?;
         if output.is_none() {
-            self.delete_with_inputs(&meta).await?;
+            let deleted = self.context.delete_with_inputs(&meta).await;
+            deleted.map_err(Error::store("delete a block"))?;
         }
         tracing::info!(
             msg = "block redacted",
@@ -88,32 +93,12 @@ impl Worker {
         }
     }
 
-    /// Deletes a block of which nothing is left. The blocks that it has replaced go first: without a successor, queries would read them again.
-    async fn delete_with_inputs(&self, meta: &Arc<BlockMeta>) -> Result<(), Error> {
-        let known = self.context.blocklist.snapshot(&meta.tenant_id);
-        let (mut blocks, mut next) = (vec![meta], 0);
-        while let Some(&meta) = blocks.get(next) {
-            let inputs = meta.replaces.as_ref().map_or(&[][..], |one| &one.blocks);
-            let all = known
-                .live
-                .iter()
-                .chain(known.compacted.iter().map(|one| &one.meta));
-            blocks.extend(all.filter(|one| inputs.contains(&one.block_id)));
-            next += 1;
-        }
-        for block in blocks.into_iter().rev() {
-            let deleted = self.context.delete_block(&meta.tenant_id, block.block_id);
-            deleted.await.map_err(Error::store("delete a block"))?;
-        }
-        Ok(())
-    }
-
     async fn traces_to_remove(
         &self,
         meta: &Arc<BlockMeta>,
         wanted: &Redaction,
         redacted: Option<&vivace_redaction::RunningRedaction>,
-    ) -> Result<HashSet<TraceId>, Error> {
+    ) -> Result<Vec<TraceId>, Error> {
         let failed = |error: &dyn ToString| Error::Search(error.to_string());
         let found = match (redacted, &*wanted.criteria) {
             // A trace goes as a whole, though only one of its blocks may have the span that matches.
@@ -127,9 +112,7 @@ impl Worker {
                 return found.map_err(|error| failed(&error));
             }
         };
-        found
-            .map(HashSet::from_iter)
-            .map_err(|error| failed(&error))
+        found.map_err(|error| failed(&error))
     }
 }
 

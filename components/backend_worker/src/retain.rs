@@ -95,7 +95,7 @@ impl Worker {
             );
         }
         let old = due.old.iter().map(|meta| async {
-            let marked = self.context.mark_block(tenant, meta.block_id).await;
+            let marked = self.context.mark_block(meta).await;
             marked.map(|()| self.metrics.marked.inc())
         });
         let marked = all(old).await;
@@ -129,7 +129,12 @@ impl Worker {
         ] {
             if let Err(error) = done {
                 self.metrics.retention_errors.inc();
-                return Err(Error::store(what)(error));
+                let error = Error::store(what)(error);
+                // A failed job names no blocks, so one block that cannot be deleted would stop all policies.
+                if to_scan.is_empty() {
+                    return Err(error);
+                }
+                tracing::warn!(msg = "failed to apply block retention; retrying in the next retention cycle", tenant, %error);
             }
         }
         Ok(to_scan.iter().map(|meta| meta.block_id).collect())

@@ -1,15 +1,12 @@
 //! Searches of single blocks.
 
-use std::collections::HashSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use vivace_block::BlockMeta;
 use vivace_engine::{AnswerOptions, Dedicated};
 use vivace_model::TraceId;
-use vivace_protocol::internal::{
-    Caller, JobOutput, QueryJob, Question, SearchQuestion, Source, TraceSet,
-};
+use vivace_protocol::internal::{Caller, JobOutput, QueryJob, Question, SearchQuestion, Source};
 use vivace_shards::BoxError;
 
 use crate::worker::Worker;
@@ -23,7 +20,7 @@ pub(crate) fn search_job(
     query: &str,
     window: RangeInclusive<u64>,
     dedicated: Arc<Dedicated>,
-    apart: TraceSet,
+    apart: &[TraceId],
 ) -> Arc<QueryJob> {
     Arc::new(QueryJob {
         caller: Caller::unrestricted(tenant),
@@ -36,7 +33,7 @@ pub(crate) fn search_job(
             },
         }),
         dedicated,
-        apart,
+        apart: apart.iter().copied().collect(),
     })
 }
 
@@ -48,24 +45,13 @@ impl Worker {
         block: &Arc<BlockMeta>,
         query: &str,
         window: Option<(i64, i64)>,
-    ) -> Result<HashSet<TraceId>, BoxError> {
+    ) -> Result<Vec<TraceId>, BoxError> {
         let nanos = |time| u64::try_from(time).unwrap_or(0);
         let window = window.map_or(0..=u64::MAX, |(start, end)| nanos(start)..=nanos(end));
         let tenant = &block.tenant_id;
         let dedicated = Arc::new(self.context.limits.dedicated(tenant));
-        let job = search_job(tenant, query, window, dedicated, TraceSet::default());
-        let mut found = HashSet::new();
-        self.search_block(&job, block, &mut found).await?;
-        Ok(found)
-    }
-
-    /// Searches a block part by part, and adds the matching traces to `found`.
-    pub(crate) async fn search_block(
-        &self,
-        job: &Arc<QueryJob>,
-        block: &Arc<BlockMeta>,
-        found: &mut impl Extend<TraceId>,
-    ) -> Result<(), BoxError> {
+        let job = search_job(tenant, query, window, dedicated, &[]);
+        let mut found = Vec::new();
         let parts = block.size.div_ceil(PART_BYTES).clamp(1, 1 << 16) as u32;
         for part in 0..parts {
             let source = Source::Block {
@@ -73,9 +59,9 @@ impl Worker {
                 part,
                 parts,
             };
-            self.search(job, source, found).await?;
+            self.search(&job, source, &mut found).await?;
         }
-        Ok(())
+        Ok(found)
     }
 
     /// Adds the matching traces of a source to `found`.
@@ -83,7 +69,7 @@ impl Worker {
         &self,
         job: &Arc<QueryJob>,
         source: Source,
-        found: &mut impl Extend<TraceId>,
+        found: &mut Vec<TraceId>,
     ) -> Result<(), BoxError> {
         let answer = self.querier.run(job, source).await?;
         if let JobOutput::Traces(traces) = answer.partial.found {

@@ -21,7 +21,7 @@ impl Worker {
     pub(crate) async fn write_sidecar(&self, meta: &BlockMeta) {
         let storage = &self.context.storage;
         let (data, mut sink) = (File::new(storage, meta), Objects { storage, meta });
-        let room = Rc::new(Charged(RefCell::new(memory::charge(0, Kind::Background))));
+        let room = Rc::new(Charged(RefCell::new(memory::charge(0, Kind::Job))));
         match vivace_sidecar::build(meta, &data, &mut sink, room, vivace_shards::breathe).await {
             Ok(built) => {
                 self.metrics.sidecars.inc();
@@ -53,7 +53,7 @@ impl ObjectSink for Objects<'_> {
     }
 }
 
-/// Charges the shard's budget and never refuses: the pass has its own limits, and takes the place of the merge, which has waited
+/// Charges the job's reservation and never refuses: the pass has its own limits, and takes the place of the merge, which has waited
 /// for memory. A block that missed its sidecar would be slow to query until it expires.
 struct Charged(RefCell<Charge>);
 
@@ -61,8 +61,7 @@ impl Charged {
     fn resize(&self, change: impl FnOnce(u64) -> u64) {
         let mut charge = self.0.borrow_mut();
         let bytes = change(charge.bytes());
-        charge.shrink_to(0);
-        *charge = memory::charge(bytes, Kind::Background);
+        charge.resize(bytes);
     }
 }
 

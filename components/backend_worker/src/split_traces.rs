@@ -3,7 +3,6 @@
 //! The span that decided such a trace's retention may be in the block that loses it first. So the decision is stored beside the blocks
 //! before those spans are removed, and is kept until it has been applied to all blocks that may have the other spans.
 
-use std::collections::HashMap;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
@@ -19,9 +18,6 @@ use crate::remembered::{Applied, Known, SplitTraces, millis};
 use crate::retain::now;
 use crate::worker::Worker;
 
-/// For how long traces are kept.
-pub(crate) type Decided = HashMap<TraceId, Duration>;
-
 /// A trace id, and milliseconds.
 const RECORD: usize = 24;
 
@@ -30,7 +26,7 @@ fn key(tenant: &str, block: Uuid) -> String {
 }
 
 /// Whether a block may have parts of the traces of another that ended then.
-fn is_near(end: DateTime<Utc>, meta: &BlockMeta, reach: Duration) -> bool {
+pub(crate) fn is_near(end: DateTime<Utc>, meta: &BlockMeta, reach: Duration) -> bool {
     (meta.retention_start() - end)
         .abs()
         .to_std()
@@ -38,37 +34,39 @@ fn is_near(end: DateTime<Utc>, meta: &BlockMeta, reach: Duration) -> bool {
 }
 
 impl Worker {
-    /// What was decided about traces that a block may have a part of.
-    pub(crate) async fn decided(
+    /// Returns the blocks that have stored decisions under these policies, each with its end.
+    pub(crate) async fn blocks_with_decisions(
         &self,
         tenant: &str,
-        meta: &BlockMeta,
         policies: &Policies,
-    ) -> Result<Decided, Error> {
-        let (known, _) = self.known(tenant, policies).await?;
-        let mut decided = Decided::new();
-        for (block, split_traces) in &known.split_traces {
-            if split_traces.policies != policies.id()
-                || !is_near(split_traces.end, meta, policies.reach())
-            {
-                continue;
-            }
-            let key = key(tenant, *block);
-            let found = self.context.storage.get_versioned(&key).await;
-            let found = found.map_err(Error::store("read the retention decisions"))?;
-            let bytes = found.map(|(bytes, _)| bytes).unwrap_or_default();
-            if !bytes.len().is_multiple_of(RECORD) {
-                tracing::error!(
-                    object = key,
-                    bytes = bytes.len(),
-                    "failed to read the retention decisions of traces that span blocks; parts of them are kept until their block expires"
-                );
-                continue;
-            }
-            decided.extend(bytes.chunks_exact(RECORD).filter_map(record));
-            vivace_shards::breathe().await;
+    ) -> Result<Vec<(Uuid, DateTime<Utc>)>, Error> {
+        let ((known, _), policies) = (self.known(tenant, policies).await?, policies.id());
+        let current = known
+            .split_traces
+            .into_iter()
+            .filter(|(_, one)| one.policies == policies);
+        Ok(current.map(|(block, one)| (block, one.end)).collect())
+    }
+
+    /// Returns the split traces that a block has lost, and for how long each was kept.
+    pub(crate) async fn decisions_of(
+        &self,
+        tenant: &str,
+        block: Uuid,
+    ) -> Result<Vec<(TraceId, Duration)>, Error> {
+        let key = key(tenant, block);
+        let found = self.context.storage.get_versioned(&key).await;
+        let found = found.map_err(Error::store("read the retention decisions"))?;
+        let bytes = found.map(|(bytes, _)| bytes).unwrap_or_default();
+        if !bytes.len().is_multiple_of(RECORD) {
+            tracing::error!(
+                object = key,
+                bytes = bytes.len(),
+                "failed to read the retention decisions of traces that span blocks; parts of them are kept until their block expires"
+            );
+            return Ok(Vec::new());
         }
-        Ok(decided)
+        Ok(bytes.chunks_exact(RECORD).filter_map(record).collect())
     }
 
     /// Stores the decisions for the split traces that a block is about to lose.

@@ -4,17 +4,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
+use vivace_block::keys::block_folder;
 use vivace_block::{BlockMeta, Commits};
+use vivace_boxed::boxed;
 use vivace_engine::Dedicated;
 use vivace_messages::Message;
 use vivace_model::{SpanBatch, TraceId};
-use vivace_protocol::internal::{Cost, TraceSet};
-use vivace_querier::{FoundMemory, Overlap, TenantView, runs};
+use vivace_protocol::internal::Source;
+use vivace_querier::{FoundMemory, TenantView, runs};
 use vivace_shards::BoxError;
 use vivace_shards::time::sleep;
 
+use crate::policies::Policies;
 use crate::retain::{age, now};
 use crate::search::search_job;
+use crate::shared_traces::TracePlace;
+use crate::split_traces::is_near;
 use crate::worker::Worker;
 
 /// Traces that are put together for one job.
@@ -24,68 +29,116 @@ const TRACES_AT_ONCE: usize = 16_384;
 const LISTS_MAX: usize = 8;
 const LIST_PAUSE: Duration = Duration::from_millis(10);
 
-/// The traces of a block, and where else they have spans.
+/// Where else the traces of a block have spans.
 pub(crate) struct WholeTraces {
-    block: Arc<BlockMeta>,
     dedicated: Arc<Dedicated>,
-    /// Ascending.
-    pub all: Arc<[TraceId]>,
     /// Those with spans elsewhere, ascending.
     pub split_traces: Vec<TraceId>,
     /// All sources that these may be in.
     sources: TenantView,
+    /// For how long other blocks have kept traces that this one may have a part of, ascending.
+    pub decided: Vec<(TraceId, Duration)>,
+    /// The neighbours whose trace IDs cannot be read.
+    pub unreadable: Vec<Arc<BlockMeta>>,
     _memory: FoundMemory,
 }
 
 impl Worker {
-    /// Lists the traces of a block. Their other spans are searched for in blocks whose ends are within `reach` of its own.
+    /// Looks for other spans of a block's traces: in blocks whose ends are within the policies' reach of its own, and in live data.
+    #[boxed]
     pub(crate) async fn whole_traces(
         &self,
-        tenant: Arc<str>,
+        tenant: &Arc<str>,
         block: &Arc<BlockMeta>,
-        reach: Duration,
+        policies: &Policies,
     ) -> Result<WholeTraces, BoxError> {
-        let sources = self.sources(&tenant, block, reach).await?;
-        let mut cost = Cost::default();
-        let all = self.querier.block_ids(&tenant, block, &mut cost).await?;
-        let (mut apart, mut memory) = (TraceSet::default(), FoundMemory::default());
-        let beside = |live: &Arc<[SpanBatch]>, other: Option<&Arc<BlockMeta>>| TenantView {
-            tenant: Arc::clone(&tenant),
-            live: Arc::clone(live),
-            blocks: std::iter::once(block).chain(other).cloned().collect(),
-        };
-        let others = sources.blocks.iter();
-        let others = others.filter(|meta| meta.block_id != block.block_id);
-        let mut views: Vec<TenantView> = others
-            .map(|other| beside(&Arc::default(), Some(other)))
+        self.check_denied_metas(block, policies.reach()).await?;
+        let mut sources = self.other_sources(tenant, block, policies.reach()).await?;
+        let mut known = self.known_splits(block, &sources.blocks, policies).await?;
+        let (mut holders, mut uncompared) = (vec![Arc::clone(block)], vec![Arc::clone(block)]);
+        for meta in sources
+            .blocks
+            .iter()
+            .filter(|meta| is_near(block.retention_start(), meta, policies.reach()))
+        {
+            match known.shares_with(TracePlace::Block(meta.block_id)) {
+                Some(true) => holders.push(Arc::clone(meta)),
+                Some(false) => {}
+                None => uncompared.push(Arc::clone(meta)),
+            }
+        }
+        let (live, _) = sources.live_traces(&[]).await?;
+        let live = live
+            .into_iter()
+            .map(|id| (id, TracePlace::LiveData))
             .collect();
-        if !sources.live.is_empty() {
-            views.push(beside(&sources.live, None));
+        let mut compared = self.compare(uncompared.clone(), 1, live).await?;
+        let more = compared
+            .by_block
+            .remove(&block.block_id)
+            .unwrap_or_default();
+        let is_holder = |meta: &Arc<BlockMeta>| {
+            more.places.contains(&TracePlace::Block(meta.block_id))
+                && !compared.unreadable.contains(meta)
+        };
+        holders.extend(uncompared.into_iter().skip(1).filter(is_holder));
+        sources.blocks = holders.into();
+        let mut split_traces = [std::mem::take(&mut known.shared.ids), more.ids].concat();
+        split_traces.sort();
+        split_traces.dedup();
+
+        // After the blocks were listed: a block's decisions are stored before it is replaced.
+        let (mut decided, mut memory) = (Vec::new(), FoundMemory::default());
+        memory.grows(size_of_val(&split_traces[..]))?;
+        for (other, end) in self.blocks_with_decisions(tenant, policies).await? {
+            let shares = known.shares_with(TracePlace::Decisions(other));
+            if is_near(end, block, policies.reach())
+                && (shares != Some(false) || other == block.block_id)
+            {
+                let mut decisions = self.decisions_of(tenant, other).await?;
+                decisions.retain(|(id, _)| {
+                    shares != Some(true) || split_traces.binary_search(id).is_ok()
+                });
+                memory.grows(size_of_val(&decisions[..]))?;
+                decided.append(&mut decisions);
+            }
         }
-        // One after the other: only two lists of ids are in memory at once.
-        for view in views {
-            let Overlap { traces, memory: of } =
-                self.querier.overlap(&view, &[], &mut cost).await?;
-            let here = |id: &TraceId| all.binary_search(id).is_ok();
-            let before = apart.len();
-            apart.extend(traces.into_iter().filter(here));
-            memory.grows((apart.len() - before) * size_of::<TraceId>() * 2)?;
-            drop(of);
-        }
-        let mut apart: Vec<TraceId> = apart.into_iter().collect();
-        apart.sort_unstable();
+        decided.sort_unstable();
         Ok(WholeTraces {
-            block: Arc::clone(block),
-            dedicated: Arc::new(self.context.limits.dedicated(&tenant)),
-            all,
-            split_traces: apart,
+            dedicated: Arc::new(self.context.limits.dedicated(tenant)),
+            split_traces,
             sources,
+            decided,
+            unreadable: compared.unreadable,
             _memory: memory,
         })
     }
 
-    /// Where parts of a block's traces may be: the block, others that ended at about the same time, and live data if that is recent.
-    async fn sources(
+    /// Fails if the store denies the meta of a block that may be a neighbour. Unlike damage, a denial usually ends.
+    async fn check_denied_metas(&self, block: &BlockMeta, reach: Duration) -> Result<(), BoxError> {
+        let (storage, tenant) = (&self.context.storage, &block.tenant_id);
+        for other in self.context.blocklist.unreadable(tenant) {
+            // All that is known of its end is that it was written afterwards.
+            let objects = storage.list(&block_folder(tenant, other)).await?;
+            if objects
+                .iter()
+                .any(|(_, info)| info.last_modified + reach >= block.retention_start())
+                && !matches!(
+                    storage.find_any_meta(tenant, other).await,
+                    Err(vivace_storage::Error::Corrupt { .. })
+                )
+            {
+                return Err(format!(
+                    "its traces may have spans in block {other}, whose meta could not be read"
+                )
+                .into());
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the tenant's other blocks, with its live data if the block ended within `reach`.
+    async fn other_sources(
         &self,
         tenant: &Arc<str>,
         block: &Arc<BlockMeta>,
@@ -107,17 +160,12 @@ impl Worker {
                     Err(error) => return Err(error),
                 },
             };
-            let is_near = |meta: &&Arc<BlockMeta>| {
-                let apart = (meta.retention_start() - block.retention_start()).abs();
-                apart.to_std().is_ok_and(|apart| apart <= reach)
-            };
             let blocks = listed.live.iter().chain(listed.marked.iter());
-            let blocks = blocks.filter(is_near);
             let others = blocks.filter(|meta| meta.block_id != block.block_id);
             let view = TenantView {
                 tenant: Arc::clone(tenant),
                 live,
-                blocks: std::iter::once(block).chain(others).cloned().collect(),
+                blocks: others.cloned().collect(),
             };
             return Ok(view);
         }
@@ -147,18 +195,19 @@ impl Worker {
         Ok(batches.into())
     }
 
-    /// Returns the traces that match a query, each judged with all of its spans.
+    /// Returns the traces of a `slice` of the block that match a query, each judged with all of its spans. `split` has its split traces.
     pub(crate) async fn whole_traces_matching(
         &self,
         traces: &WholeTraces,
+        slice: Source,
+        split: &[TraceId],
         query: &str,
     ) -> Result<Vec<TraceId>, BoxError> {
         let (tenant, dedicated) = (&traces.sources.tenant, Arc::clone(&traces.dedicated));
-        let apart = traces.split_traces.iter().copied().collect();
-        let job = search_job(tenant, query, 0..=u64::MAX, dedicated, apart);
+        let job = search_job(tenant, query, 0..=u64::MAX, dedicated, split);
         let mut found = Vec::new();
-        self.search_block(&job, &traces.block, &mut found).await?;
-        for ids in traces.split_traces.chunks(TRACES_AT_ONCE) {
+        self.search(&job, slice, &mut found).await?;
+        for ids in split.chunks(TRACES_AT_ONCE) {
             let source = traces.sources.traces(ids.to_vec());
             self.search(&job, source, &mut found).await?;
         }

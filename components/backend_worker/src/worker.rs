@@ -51,7 +51,7 @@ impl Worker {
         Self {
             config,
             context,
-            querier,
+            querier: querier.for_reserved_jobs(),
             shards,
             metrics: Metrics::register(),
             unpublished: Unpublished::default(),

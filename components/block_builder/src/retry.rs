@@ -12,12 +12,11 @@ pub(crate) struct EarlierBlocks<'d> {
 }
 
 impl EarlierBlocks<'_> {
-    /// A tenant's block with its parts, if it is complete. Otherwise nothing is left of it, except what `is_overwritten` next.
+    /// A tenant's block with its parts, if it is complete. Otherwise nothing is left of it.
     pub async fn adopt(
         &self,
         tenant: &str,
         block: Uuid,
-        is_overwritten: bool,
     ) -> Result<Option<Vec<BlockMeta>>, StorageError> {
         // The section is the same as then, so a block with a meta is whole.
         if let Some(meta) = self.existing(tenant, block).await? {
@@ -28,9 +27,7 @@ impl EarlierBlocks<'_> {
         // This attempt may leave out traces that have been redacted since, and write fewer objects.
         self.storage.delete_sidecar(tenant, block).await?;
         self.delete_parts(tenant, block).await?;
-        if !is_overwritten {
-            self.storage.delete_block(tenant, block).await?;
-        }
+        self.storage.delete_block(tenant, block).await?;
         Ok(None)
     }
 
@@ -64,8 +61,20 @@ impl EarlierBlocks<'_> {
         Ok(())
     }
 
+    /// Removes what shards have uploaded of a block's ranges: the last range has the block's own ID, and the others follow so many
+    /// complete parts.
+    pub async fn delete_ranges(
+        &self,
+        tenant: &str,
+        block: Uuid,
+        parts: u32,
+    ) -> Result<(), StorageError> {
+        self.delete_unfinished(tenant, block, parts).await?;
+        self.storage.delete_block(tenant, block).await
+    }
+
     /// Removes what shards have uploaded of the parts that follow so many complete ones.
-    pub async fn delete_unfinished(
+    async fn delete_unfinished(
         &self,
         tenant: &str,
         block: Uuid,

@@ -347,7 +347,7 @@ impl Inner {
             let block = self.block((new, batches), shards, again && earlier.is_none());
             blocks.push(async move { (tenant, block.await) });
         }
-        let _memory = memory::reserve(builders.working_bytes(), MEMORY_PATIENCE).await;
+        let _memory = memory::reserve_for_build(builders.working_bytes(), MEMORY_PATIENCE).await;
         let mut blocks = stream::iter(blocks).buffer_unordered(BLOCKS_AT_ONCE * builders.count());
         let mut outcome = Ok(());
         // All of them get their chance before a failure is told: what is done is found by the next attempt.
@@ -423,7 +423,7 @@ impl Inner {
             blocklist: &self.deps.blocklist,
         };
         if may_exist {
-            let adopted = earlier.adopt(&new.tenant, new.id, new.is_last && !batches.is_empty());
+            let adopted = earlier.adopt(&new.tenant, new.id);
             if let Some(metas) = adopted.await.map_err(|error| new.upload_error(error))? {
                 return Ok((metas, true));
             }
@@ -435,7 +435,7 @@ impl Inner {
         if shards.len() > 1 {
             match build_in_ranges(peers, &shards, storage, (&new, &batches)).await {
                 Err(Error::TraceTooLarge(_)) => {
-                    let deleted = earlier.delete_unfinished(&new.tenant, new.id, new.parts);
+                    let deleted = earlier.delete_ranges(&new.tenant, new.id, new.parts);
                     deleted.await.map_err(|error| new.upload_error(error))?;
                 }
                 built => return Ok((built?.metas, false)),

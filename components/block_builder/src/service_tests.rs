@@ -247,14 +247,19 @@ fn ranges_on_several_shards_have_each_span_once_and_a_retry_adopts_all_or_none()
                     .inner
                     .block((new.clone(), batches.clone()), vec![0; shards], again)
             };
+            // It stands for what an attempt with more traces has uploaded.
+            let leftover = block_object("t", block, BlockObject::Bloom(9));
+            storage.put(&leftover, "stale".into()).await?;
             assert_eq!(attempt(3, false).await?.0.len(), blocks);
+            let is_rebuilt = blocks == 2;
+            assert_eq!(storage.head(&leftover).await?.is_none(), is_rebuilt);
             assert!(matches!(attempt(2, true).await?, (metas, true) if metas.len() == blocks));
             // A crash before the last meta.
             storage
                 .delete(&block_object("t", block, BlockObject::FreshMeta))
                 .await?;
             let (metas, is_adopted) = attempt(2, true).await?;
-            assert!(!is_adopted);
+            assert!(!is_adopted && storage.head(&leftover).await?.is_none());
             builder.inner.publish(&metas, 1).await;
             assert_eq!(published_blocks(&storage).await?, 2);
             Ok(())

@@ -1,9 +1,11 @@
 //! The decision before a batch is written to the log: which of its traces may come in.
 
 use crate::Error;
+use crate::limits::{LARGE_TRACE_SHARE, MAX_COUNTED_SPANS};
 use crate::shared::DiscardReason;
 use crate::store::Store;
 use crate::tracker::{Piece, Rules, TraceLimits, Verdict};
+use std::hash::BuildHasher;
 use std::ops::Range;
 use std::sync::atomic::Ordering::Relaxed;
 use vivace_model::limits::root_reserve;
@@ -43,6 +45,8 @@ pub struct Ticket {
     tenant: Box<str>,
     /// The accepted traces: hash and bytes.
     traces: Vec<(u64, u64)>,
+    /// The hashes that the batch has added to the counted spans.
+    counted_spans: Vec<u64>,
     stored: bool,
 }
 
@@ -61,6 +65,7 @@ impl Drop for Ticket {
         if self.stored {
             return;
         }
+        state.counted_spans.remove(&self.counted_spans);
         let Some(number) = state.find_tenant(&self.tenant) else {
             return;
         };
@@ -109,7 +114,7 @@ impl Store {
     /// An error refuses the whole batch, and a retry may help.
     pub fn admit(&self, tenant: &str, batch: &SpanBatch, now: Instant) -> Result<Admission, Error> {
         let now_ms = tracker_millis(now);
-        self.judge(tenant, batch, now_ms, (self.inner.limits)(tenant))
+        self.judge(tenant, batch, now_ms, self.limits_now(tenant))
     }
 
     /// The same for a batch that was acknowledged already and is read from a log. It is judged by the time when it was received, so that a
@@ -121,7 +126,12 @@ impl Store {
         received_unix_nano: u64,
     ) -> Result<Admission, Error> {
         let now_ms = self.advance_record_clock(received_unix_nano);
-        self.judge(tenant, batch, now_ms, (self.inner.limits)(tenant))
+        // No client can retry, and waiting would hold up the partition's other tenants.
+        let limits = TraceLimits {
+            is_live_limit_soft: false,
+            ..self.limits_now(tenant)
+        };
+        self.judge(tenant, batch, now_ms, limits)
     }
 
     /// For spans that a sampler has kept. They were judged in front of it, and come in bursts: only a full index refuses them.
@@ -137,6 +147,19 @@ impl Store {
             None => tracker_millis(Instant::now()),
         };
         self.judge(tenant, batch, now_ms, TraceLimits::default())
+    }
+
+    /// Returns a tenant's limits, without a soft one while there is enough memory.
+    fn limits_now(&self, tenant: &str) -> TraceLimits {
+        let (mut limits, config) = ((self.inner.limits)(tenant), &self.inner.config);
+        let affordable = config.affordable_traces().min(config.tracked_traces());
+        if limits.is_live_limit_soft
+            && self.inner.state.borrow().tracked < affordable
+            && !self.is_crowded()
+        {
+            limits.max_live_traces = 0;
+        }
+        limits
     }
 
     fn advance_record_clock(&self, received_unix_nano: u64) -> u32 {
@@ -175,7 +198,7 @@ impl Store {
         tenant: &str,
         batch: &SpanBatch,
         now_ms: u32,
-        limits: TraceLimits,
+        mut limits: TraceLimits,
     ) -> Result<Admission, Error> {
         let inner = &*self.inner;
         let view = batch.view();
@@ -198,6 +221,13 @@ impl Store {
             entry.track(|tracker| tracker.sweep(now_ms, &inner.config.ages));
         }
         let all_live = entry.shared.live_traces.load(Relaxed).max(0) as u64;
+        if limits.is_live_limit_soft
+            && (1..=all_live).contains(&std::mem::take(&mut limits.max_live_traces))
+        {
+            state.tracked -= before - entry.tracker.len();
+            state.drop_if_unused(number);
+            return Err(Error::TooManyLiveTraces { live: all_live });
+        }
         let elsewhere = all_live.saturating_sub(u64::from(entry.tracker.live()));
         let room = state.tracked < inner.config.tracked_traces();
         let rules = Rules {
@@ -215,10 +245,26 @@ impl Store {
         let mut accepted = 0;
         let mut rejected = Vec::new();
         let (mut created, mut received) = (0, 0);
+        let mut counted_spans = Vec::new();
         entry.track(|tracker| {
             for run in 0..traces.len() {
-                let (hash, bytes) = traces[run];
+                let (hash, mut bytes) = traces[run];
                 received += bytes;
+                let (max_bytes, counted_before) = (limits.max_bytes_per_trace, counted_spans.len());
+                if max_bytes > 0
+                    && tracker.offered_bytes(hash) + bytes > max_bytes / LARGE_TRACE_SHARE
+                {
+                    let (rows, hash_of) = (view.trace_run(run).1, |row| {
+                        inner.hasher.hash_one((hash, view.identity(row)))
+                    });
+                    let new =
+                        state
+                            .counted_spans
+                            .new_rows(rows.clone(), hash_of, &mut counted_spans);
+                    if new != [rows] {
+                        bytes = bytes.min(new.into_iter().map(|rows| sizes.of(rows)).sum());
+                    }
+                }
                 let (reason, total) = match tracker.offer(
                     Piece {
                         hash,
@@ -241,6 +287,7 @@ impl Store {
                     Verdict::TooLarge { total } => (DiscardReason::TraceTooLarge, total),
                     Verdict::TooManyLive => (DiscardReason::LiveTracesExceeded, 0),
                 };
+                counted_spans.truncate(counted_before);
                 let (trace, rows) = view.trace_run(run);
                 let first = roots(&view, rows.clone())
                     .filter(|_| reason == DiscardReason::TraceTooLarge)
@@ -268,6 +315,8 @@ impl Store {
             }
         });
         traces.truncate(accepted);
+        let generation_size = inner.config.affordable_traces().min(MAX_COUNTED_SPANS);
+        state.counted_spans.insert(&counted_spans, generation_size);
         state.tracked = state.tracked + entry.tracker.len() - before;
         entry.shared.traces_created.fetch_add(created, Relaxed);
         entry.shared.bytes_received.fetch_add(received, Relaxed);
@@ -286,6 +335,7 @@ impl Store {
             store: self.clone(),
             tenant: tenant.into(),
             traces,
+            counted_spans,
             stored: false,
         };
         Ok(match kept {

@@ -49,7 +49,13 @@ impl Config {
 
     /// Traces that are tracked at once, over all tenants.
     pub(crate) fn tracked_traces(&self) -> usize {
-        let traces = usize::try_from(self.max_index_bytes / 128).unwrap_or(usize::MAX);
-        traces.clamp(MAX_TRACKED_TRACES, MAX_TRACKED_TRACES * self.shards.max(1))
+        self.affordable_traces()
+            .clamp(MAX_TRACKED_TRACES, MAX_TRACKED_TRACES * self.shards.max(1))
+    }
+
+    /// Returns how many traces can be tracked before the store is short of memory.
+    pub(crate) fn affordable_traces(&self) -> usize {
+        usize::try_from(self.max_index_bytes / crate::limits::INDEX_BYTES_PER_TRACKED_TRACE)
+            .unwrap_or(usize::MAX)
     }
 }

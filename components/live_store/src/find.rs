@@ -80,7 +80,7 @@ impl Store {
             };
             inspected += payload.len() as u64;
             self.inner.shared.metrics.read_back.inc();
-            let _charge = try_charge(payload.len() as u64, Kind::Query)
+            let _charge = try_charge(payload.len() as u64, Kind::Lookup)
                 .map_err(|error| Error::Memory(error.to_string()))?;
             gathered
                 .add(tenant, payload)

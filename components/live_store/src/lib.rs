@@ -2,6 +2,7 @@
 
 mod admit;
 mod config;
+mod counted_spans;
 mod find;
 mod index;
 mod limits;

@@ -18,6 +18,15 @@ pub const MAX_INDEX_ENTRIES: u64 = u32::MAX as u64 / 2;
 /// store gets spans of, as memory allows. A trace beyond that is let in without being tracked.
 pub const MAX_TRACKED_TRACES: usize = 500_000;
 
+/// A store is short of memory when it tracks a trace for every so many bytes that its index may take.
+pub const INDEX_BYTES_PER_TRACKED_TRACE: u64 = 128;
+
+/// Once a trace has one in so many bytes of `max_bytes_per_trace`, spans that are sent again do not count toward its size.
+pub const LARGE_TRACE_SHARE: u64 = 64;
+
+/// The most spans that are remembered for that in one generation, whose table then takes 4.5 MiB.
+pub const MAX_COUNTED_SPANS: usize = 448 << 10;
+
 /// Spans that are remembered for so long cover the delay of nearly all clients, so their duplicates are found without reading blocks.
 pub const REMEMBERED_AGE: Duration = Duration::from_secs(30);
 

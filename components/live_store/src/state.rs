@@ -1,5 +1,6 @@
 //! The mutable inside of a store: tenants, partitions, and the order in which bytes are given up.
 
+use crate::counted_spans::CountedSpans;
 use crate::limits::{DISCARD_LINES_PER_SECOND, LENT_PART, MAX_INDEX_ENTRIES};
 use crate::partition::{Batch, Partition};
 use crate::runs::Runs;
@@ -67,6 +68,7 @@ pub(crate) struct State {
     pub partitions: BTreeMap<u32, Partition>,
     /// Traces in all trackers.
     pub tracked: usize,
+    pub counted_spans: CountedSpans,
     /// Index entries promised to admitted batches that are not inserted yet.
     pub promised: u64,
     pub live_bytes: u64,
@@ -87,6 +89,7 @@ impl State {
             by_name: HashMap::with_hasher(foldhash::fast::FixedState::with_seed(seed)),
             partitions: BTreeMap::new(),
             tracked: 0,
+            counted_spans: CountedSpans::default(),
             promised: 0,
             live_bytes: 0,
             lent: 0,

@@ -335,6 +335,9 @@ impl Store {
                     tenant.swept_at = now;
                     tenant.track(|tracker| tracker.sweep(now, &self.inner.config.ages));
                     state.tracked -= before - tenant.tracker.len();
+                    if state.tracked == 0 {
+                        state.counted_spans = Default::default();
+                    }
                     state.drop_if_unused(number);
                 }
                 number += 1;

@@ -22,6 +22,8 @@ pub struct Ages {
 pub struct TraceLimits {
     pub max_bytes_per_trace: u64,
     pub max_live_traces: u64,
+    /// `max_live_traces` applies only while the store is short of memory, and as backpressure where the client can retry.
+    pub is_live_limit_soft: bool,
 }
 
 /// Some spans of one trace that arrive together.
@@ -116,6 +118,13 @@ impl Tracker {
 
     pub fn live_bytes(&self) -> u64 {
         self.live_bytes
+    }
+
+    /// Returns the bytes that have been counted for a trace.
+    pub fn offered_bytes(&self, hash: u64) -> u64 {
+        self.traces
+            .find(hash, |trace| trace.hash == hash)
+            .map_or(0, |trace| trace.offered)
     }
 
     /// Judges a piece and remembers it.
@@ -322,7 +331,7 @@ mod tests {
             max_live in 1u64..8,
             steps in proptest::collection::vec((0u64..12, 1u64..20, 0u32..30), 1..400),
         ) {
-            let limits = TraceLimits { max_bytes_per_trace: max_bytes, max_live_traces: max_live };
+            let limits = TraceLimits { max_bytes_per_trace: max_bytes, max_live_traces: max_live, is_live_limit_soft: false };
             let (mut tracker, mut naive) = (Tracker::default(), Naive::default());
             let mut now = 7;
             for (trace, bytes, wait) in steps {
@@ -343,6 +352,7 @@ mod tests {
         let limits = TraceLimits {
             max_bytes_per_trace: 100,
             max_live_traces: 0,
+            is_live_limit_soft: false,
         };
         let mut tracker = Tracker::default();
         let mut offer = |bytes, now| {
@@ -383,6 +393,7 @@ mod tests {
         let limits = TraceLimits {
             max_bytes_per_trace: 100,
             max_live_traces: 1,
+            is_live_limit_soft: false,
         };
         let mut tracker = Tracker::default();
         assert_eq!(
@@ -430,6 +441,7 @@ mod tests {
         let limits = TraceLimits {
             max_bytes_per_trace: 100,
             max_live_traces: 0,
+            is_live_limit_soft: false,
         };
         let mut tracker = Tracker::default();
         assert_eq!(

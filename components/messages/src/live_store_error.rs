@@ -8,6 +8,10 @@ pub enum LiveStoreError {
         "live-store: the trace index of this shard is full ({used} of {limit} bytes); it shrinks when records are removed from the ingest log"
     )]
     IndexFull { used: u64, limit: u64 },
+    #[error(
+        "live-store: no room to track more than the tenant's {live} live traces; retry, or add memory and shards, or set max_traces_per_user to 0"
+    )]
+    TooManyLiveTraces { live: u64 },
     #[error("live-store: the limit of {limit} tenants with live data is reached")]
     TooManyTenants { limit: usize },
     #[error(
@@ -75,6 +79,7 @@ impl LiveStoreError {
     pub fn is_retryable(&self) -> bool {
         match self {
             Self::IndexFull { .. }
+            | Self::TooManyLiveTraces { .. }
             | Self::TooManyTenants { .. }
             | Self::Read { .. }
             | Self::Memory(_)

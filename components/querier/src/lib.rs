@@ -16,7 +16,8 @@ mod trace_index;
 pub use cache::QuerierCaches;
 pub use lookup::Querier;
 pub use query::{
-    Overlap, QueryPlan, ScanUnit, TenantView, job_shards, matching_spans, run_job, run_live_job,
+    Overlap, QueryPlan, ScanUnit, TenantView, TraceIdReader, job_shards, matching_spans, run_job,
+    run_live_job,
 };
 pub use requests::{QueryOperation, RequestMetrics, RequestTimer};
 pub use sidecar::Sidecar;

@@ -57,10 +57,24 @@ struct Inner {
 
 impl Querier {
     pub fn new(blocks: Rc<dyn BlockSource>, caches: Arc<QuerierCaches>) -> Self {
+        let gate = Gate::new(Arc::clone(&caches.open_chunks));
+        Self::with_gate(blocks, caches, gate)
+    }
+
+    /// Returns a querier for jobs that have reserved their memory. Their chunks do not wait in line with those of queries.
+    pub fn for_reserved_jobs(&self) -> Self {
+        Self::with_gate(
+            Rc::clone(&self.inner.blocks),
+            Arc::clone(&self.inner.caches),
+            Gate::for_reserved_jobs(),
+        )
+    }
+
+    fn with_gate(blocks: Rc<dyn BlockSource>, caches: Arc<QuerierCaches>, gate: Gate) -> Self {
         Self {
             inner: Rc::new(Inner {
                 blocks,
-                gate: Rc::new(Gate::new(Arc::clone(&caches.open_chunks))),
+                gate: Rc::new(gate),
                 caches,
                 metrics: Metrics::register(),
                 lines: RefCell::new(Throttle::per_second(BLOCK_LINES_PER_SECOND)),
@@ -466,7 +480,7 @@ impl Block<'_> {
     }
 
     fn charge(&self, bytes: u64) -> Result<Charge, Error> {
-        try_charge(bytes, Kind::Query).map_err(|over| Error::of_block(self.meta.block_id, over))
+        try_charge(bytes, Kind::Lookup).map_err(|over| Error::of_block(self.meta.block_id, over))
     }
 
     async fn read(&self, object: BlockObject, part: ObjectPart) -> Result<Bytes, Error> {

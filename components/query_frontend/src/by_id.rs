@@ -340,7 +340,7 @@ fn largest(limits: impl IntoIterator<Item = u64>) -> u64 {
 
 /// What it takes to make an answer of spans that are in memory.
 fn for_answer(bytes: u64) -> Result<Charge, TraceSourceError> {
-    try_charge(bytes * (ANSWER_FACTOR - 1), Kind::Query).map_err(no_memory_for_trace)
+    try_charge(bytes * (ANSWER_FACTOR - 1), Kind::Lookup).map_err(no_memory_for_trace)
 }
 
 /// Puts the chosen spans together. Also returns about how large they are.

@@ -239,7 +239,7 @@ impl External {
 
 /// Takes the spans of the trace that was asked for, and no others.
 async fn scan(tenant: &str, id: TraceId, body: &[u8], into: &mut Fetched) -> Result<(), Failure> {
-    let charge = try_charge(body.len() as u64 * ANSWER_FACTOR, Kind::Query);
+    let charge = try_charge(body.len() as u64 * ANSWER_FACTOR, Kind::Lookup);
     into.charge = Some(charge.map_err(|over| Failure::Unavailable(over.to_string()))?);
     let options = ScanOptions {
         max_attribute_bytes: 0,

@@ -36,7 +36,7 @@ impl<'r> Redactor<'r> {
             mask: Mask::new(restriction).map_err(failed)?,
             has_visible: false,
             outlines: Vec::new(),
-            memory: charge(0, Kind::Query),
+            memory: charge(0, Kind::Lookup),
         })
     }
 

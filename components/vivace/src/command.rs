@@ -142,6 +142,12 @@ fn run(invocation: &Invocation) -> ExitCode {
             tracing::warn!(msg = warning.message, explain = warning.explain);
         }
     }
+    if loaded.is_log_left_behind {
+        tracing::warn!(
+            msg = "the ingest log is not under storage.trace.wal.path, because a log exists at its built-in path; set ingest_log.embedded.path, and move the folder there while the server is stopped",
+            path = loaded.config.ingest_log_path()
+        );
+    }
     let given = Given {
         expand_env: invocation.expand_env,
         has_retention: loaded.has_retention,
@@ -269,7 +275,12 @@ pub fn load_config(invocation: &Invocation) -> Result<Loaded, LoadError> {
     let (overlays, env) = (Vec::from_iter(sources), |name: &str| {
         std::env::var(name).ok()
     });
-    Ok(load_with_overlays(invocation, file, &overlays, &env)?)
+    let mut loaded = load_with_overlays(invocation, file, &overlays, &env)?;
+    loaded.move_log_with_wal(|folder| match std::fs::read_dir(folder) {
+        Ok(mut entries) => entries.next().is_some(),
+        Err(error) => error.kind() != std::io::ErrorKind::NotFound,
+    })?;
+    Ok(loaded)
 }
 
 /// Runs until the process is asked to stop.

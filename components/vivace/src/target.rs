@@ -1,5 +1,7 @@
 //! What this process is (`target`): the whole server, one of its replicas, or one component of a cluster.
 
+use vivace_shards::memory::Kind;
+
 use crate::modules::Module::{self, *};
 
 /// The targets of Tempo 3, the scalable single binary, those of sampling, the compactor and the gateway.
@@ -153,6 +155,22 @@ impl Target {
     /// Whether it does nothing but jobs of a scheduler in another process.
     pub fn is_worker(self) -> bool {
         matches!(self, Self::BackendWorker | Self::Compactor)
+    }
+
+    /// Returns the kinds of work that it does and that have a floor in the memory budget.
+    pub fn memory_floors(self) -> impl Iterator<Item = Kind> {
+        let reads = [QueryFrontend, Querier, LiveStore, Sampler]
+            .into_iter()
+            .any(|module| self.has(module));
+        let kinds = [
+            (Kind::Ingest, self.listens_for_spans() || self.has(Sampler)),
+            (Kind::Build, self == Self::All || self.has(BlockBuilder)),
+            (Kind::Query, reads || self == Self::Gateway),
+            (Kind::Lookup, reads),
+        ];
+        kinds
+            .into_iter()
+            .filter_map(|(kind, is_done)| is_done.then_some(kind))
     }
 
     /// Whether it takes spans from clients.

@@ -14,6 +14,8 @@ use crate::yaml::{self, Mark, Node};
 /// What a start without a file runs with.
 pub const EMBEDDED_DEFAULTS: &str = include_str!("default.yaml");
 
+const LOG_PATH: &str = "ingest_log.embedded.path";
+
 /// A configuration file that was read.
 #[derive(Clone, Copy, Debug)]
 pub struct Source<'a> {
@@ -37,6 +39,40 @@ pub struct Loaded {
     pub has_retention: bool,
     /// The same for `live_store.max_block_bytes`.
     pub has_block_bytes: bool,
+    /// An overlay or a flag has moved the built-in `storage.trace.wal.path`, and the ingest log still has its built-in path.
+    pub is_log_left_behind: bool,
+}
+
+impl Loaded {
+    /// Lets the ingest log follow `storage.trace.wal.path`, unless its built-in folder `has_files`: those may be acknowledged spans.
+    /// Fails if both folders have files, since either log would be abandoned.
+    pub fn move_log_with_wal(&mut self, has_files: impl Fn(&str) -> bool) -> Result<(), Error> {
+        if !self.is_log_left_behind {
+            return Ok(());
+        }
+        let built_in = std::mem::take(&mut self.config.ingest_log.embedded.path);
+        let moved = self.config.ingest_log_path();
+        self.is_log_left_behind = has_files(&built_in);
+        if self.is_log_left_behind && has_files(&moved) {
+            let message = format!(
+                "there are ingest logs in both {built_in} and {moved}; set this key to use the first, or move the first away to use the second. Either may have spans that are not in blocks"
+            );
+            let list = vec![Problem {
+                mark: Mark::default(),
+                path: LOG_PATH.to_owned(),
+                message,
+            }];
+            return Err(Error::Invalid(Problems {
+                source: String::new(),
+                list,
+                mended: String::new(),
+            }));
+        }
+        if self.is_log_left_behind {
+            self.config.ingest_log.embedded.path = built_in;
+        }
+        Ok(())
+    }
 }
 
 /// What an operator has set, and where.
@@ -116,9 +152,12 @@ pub fn load_with_overlays(
     });
     let parsed = parse_text(source, invocation.expand_env && file.is_some(), env)?;
     let mut files = read(invocation, source, parsed, None)?;
+    let (first_wal_path, mut has_log_path) =
+        (files.config.storage.trace.wal.path.clone(), file.is_some());
     for overlay in overlays {
         source = *overlay;
         let parsed = parse_text(source, invocation.expand_env, env)?;
+        has_log_path |= find(&parsed.root, LOG_PATH).is_some_and(|(_, rest)| rest.is_empty());
         files = read(invocation, source, parsed, Some(files))?;
     }
     let Files {
@@ -145,6 +184,10 @@ pub fn load_with_overlays(
     Ok(Loaded {
         has_retention: given.has("backend_worker.compaction.block_retention"),
         has_block_bytes: given.has("live_store.max_block_bytes"),
+        is_log_left_behind: config.target == "all"
+            && config.storage.trace.wal.path != first_wal_path
+            && !has_log_path
+            && !given.by_flag(LOG_PATH),
         warnings,
         notes: idle.notes().collect(),
         config,

@@ -2,6 +2,7 @@
 
 mod caller;
 mod gaps;
+mod hidden;
 mod job;
 pub mod limits;
 mod lookup;
@@ -14,7 +15,8 @@ pub mod wire;
 
 pub use caller::{Caller, Policy, RedactionMode, Restriction, Unmasked};
 pub use gaps::{Gap, Gaps};
-pub use job::{QueryJob, TraceSet};
+pub use hidden::HiddenSet;
+pub use job::{ExcludedTraces, QueryJob, TraceSet};
 pub use lookup::{ALL_RECORDS, BlockLookup, FromBlocks, Gathered, RecordPosition, TracePage};
 pub use mask::Mask;
 pub use partial::{Cost, JobOutput, Partial, Splits};

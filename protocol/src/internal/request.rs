@@ -10,8 +10,8 @@ use super::job::QueryJob;
 use super::lookup::BlockLookup;
 use super::source::Source;
 
-/// What this release can answer. A peer announces its level, and gets no request of a higher one. Release 0.2 has level 0.
-pub const PROTOCOL_LEVEL: u32 = 1;
+/// What this release can answer. A peer announces its level, and gets no request of a higher one. Release 0.2 has level 0, and 0.3 level 1.
+pub const PROTOCOL_LEVEL: u32 = 2;
 
 /// A question to a querier, or to a live store that has the live data which it names.
 #[derive(Clone, Debug)]
@@ -65,9 +65,27 @@ pub enum Request {
         traces: Vec<TraceId>,
         max_bytes: u64,
     },
+    /// A request with a job, which also leaves out the [`HiddenSet`](super::HiddenSet) that has this digest. A peer that lacks the set
+    /// answers `NOT_FOUND`.
+    WithHidden { digest: u128, request: Box<Request> },
+    /// Keep these traces as a hidden set, for the jobs that follow.
+    KeepHidden {
+        tenant: Arc<str>,
+        traces: Vec<TraceId>,
+    },
 }
 
 impl Request {
+    /// Returns the job that it asks to run, if any.
+    pub fn job_mut(&mut self) -> Option<&mut Arc<QueryJob>> {
+        match self {
+            Self::Run { job, .. } | Self::RunLive { job, .. } | Self::RunLiveTraces { job, .. } => {
+                Some(job)
+            }
+            _ => None,
+        }
+    }
+
     /// The [`PROTOCOL_LEVEL`] that a peer needs for it.
     pub fn level(&self) -> u32 {
         match self {
@@ -78,6 +96,7 @@ impl Request {
             | Self::RunLiveTraces { .. }
             | Self::ListLivePage { .. }
             | Self::GatherLivePage { .. } => 1,
+            Self::WithHidden { .. } | Self::KeepHidden { .. } => 2,
             _ => 0,
         }
     }

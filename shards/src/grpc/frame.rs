@@ -52,6 +52,8 @@ struct Partial {
 /// Cuts chunks of bytes into messages. A message that lies in one chunk is handed out without a copy.
 pub(super) struct FrameDecoder {
     limit: usize,
+    /// Answers of other processes must not use up the floor of ingest.
+    pub(super) is_response: bool,
     chunk: Bytes,
     header: [u8; HEADER_BYTES],
     header_len: usize,
@@ -62,6 +64,7 @@ impl FrameDecoder {
     pub(super) fn new(limit: usize) -> Self {
         Self {
             limit,
+            is_response: false,
             chunk: Bytes::new(),
             header: [0; HEADER_BYTES],
             header_len: 0,
@@ -78,6 +81,11 @@ impl FrameDecoder {
             joined.put(chunk);
             self.chunk = joined.freeze();
         }
+    }
+
+    /// Returns the buffer of a message whose rest has not come yet.
+    pub(super) fn unfinished(&mut self) -> Option<&mut ChargedBuf> {
+        self.partial.as_mut().map(|partial| &mut partial.data)
     }
 
     /// Whether the stream may end here.
@@ -116,7 +124,11 @@ impl FrameDecoder {
                     payload,
                 }));
             }
-            let data = ChargedBuf::new(size, Some(size), Kind::Ingest).map_err(over_budget)?;
+            let buffer = |kind| ChargedBuf::new(size, Some(size), kind).map_err(over_budget);
+            let data = match self.is_response {
+                true => buffer(Kind::Connection).or_else(|_| buffer(Kind::Lookup))?,
+                false => buffer(Kind::Ingest)?,
+            };
             self.partial = Some(Partial {
                 compressed,
                 length: size,

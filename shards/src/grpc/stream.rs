@@ -29,9 +29,11 @@ pub struct Messages {
 
 impl Messages {
     pub(super) fn new(body: Body, encoding: Encoding, limit: usize) -> Self {
+        let mut decoder = FrameDecoder::new(limit);
+        decoder.is_response = body.is_response();
         Self {
             body,
-            decoder: FrameDecoder::new(limit),
+            decoder,
             encoding,
             limit,
         }
@@ -54,7 +56,11 @@ impl Messages {
                 let message = compression::decompress(self.encoding, frame.payload, self.limit);
                 return Ok(Some(message.await?));
             }
-            match self.body.chunk().await? {
+            let chunk = match self.decoder.unfinished() {
+                Some(buffer) => self.body.chunk_for(buffer).await?,
+                None => self.body.chunk().await?,
+            };
+            match chunk {
                 Some(chunk) => self.decoder.push(chunk),
                 None if self.decoder.at_boundary() => return Ok(None),
                 None => return Err(Status::new(Code::Internal, "unexpected EOF")),

@@ -14,7 +14,7 @@ use hyper::body::Incoming;
 use vivace_boxed::boxed;
 
 use super::charged::{ChargedBuf, Refused};
-use crate::memory::Kind;
+use crate::memory::{Kind, UploadProgress, wait_for_upload};
 use crate::time::{Instant, sleep_until};
 
 /// How slowly a client may send: at least `bytes` in each `interval` that is spent waiting for it.
@@ -96,6 +96,8 @@ pub struct Body {
     waited: Duration,
     arrived: usize,
     trailers: Option<HeaderMap>,
+    /// None for the body of a response.
+    upload: Option<UploadProgress>,
 }
 
 impl From<Bytes> for Body {
@@ -113,11 +115,23 @@ impl Body {
             waited: Duration::ZERO,
             arrived: 0,
             trailers: None,
+            upload: None,
         }
     }
 
     pub(crate) fn incoming(incoming: Incoming, progress: MinimumProgress) -> Self {
         Self::new(Source::Incoming(Box::new(incoming)), Some(progress))
+    }
+
+    pub(crate) fn of_request(incoming: Incoming, progress: MinimumProgress) -> Self {
+        Self {
+            upload: Some(UploadProgress::start()),
+            ..Self::incoming(incoming, progress)
+        }
+    }
+
+    pub(crate) fn is_response(&self) -> bool {
+        matches!(self.source, Source::Incoming(_)) && self.upload.is_none()
     }
 
     /// A body without bytes.
@@ -219,6 +233,19 @@ impl Body {
         }
     }
 
+    /// The next piece for an unfinished buffer. The slowest requests fail when their buffers take too much of the memory budget.
+    pub(crate) async fn chunk_for(
+        &mut self,
+        buffer: &mut ChargedBuf,
+    ) -> Result<Option<Bytes>, BodyError> {
+        let Some(progress) = &mut self.upload else {
+            return self.chunk().await;
+        };
+        progress.advance(self.received.get());
+        let next = wait_for_upload(buffer.charge_mut(), *progress, self.chunk());
+        next.await.unwrap_or(Err(BodyError::OverBudget))
+    }
+
     fn count(&mut self, data: Option<Bytes>) -> Result<Option<Bytes>, BodyError> {
         if let Some(data) = &data {
             self.received.set(self.received.get() + data.len() as u64);
@@ -262,7 +289,7 @@ impl Body {
         // Within the limit, so within usize.
         let expected = expected.map(|length| length as usize);
         let mut buffer = ChargedBuf::new(limit, expected, kind).map_err(refused)?;
-        while let Some(data) = self.chunk().await? {
+        while let Some(data) = self.chunk_for(&mut buffer).await? {
             buffer.extend(&data).map_err(refused)?;
         }
         Ok(buffer.freeze())

@@ -75,6 +75,10 @@ impl ChargedBuf {
         self.data.len()
     }
 
+    pub(crate) fn charge_mut(&mut self) -> &mut Charge {
+        &mut self.charge
+    }
+
     /// Makes room for `more` bytes.
     fn ensure(&mut self, more: usize) -> Result<(), Refused> {
         let needed = self.data.len().checked_add(more).ok_or(Refused::TooLarge)?;

@@ -40,7 +40,7 @@ pub(crate) async fn serve(
     options: Rc<ServerOptions>,
     signal: shutdown::Signal,
 ) {
-    let _charge = memory::charge(CONNECTION_BYTES, memory::Kind::Ingest);
+    let _charge = memory::charge(CONNECTION_BYTES, memory::Kind::Connection);
     if let Err(error) = stream.set_nodelay(true) {
         tracing::debug!(%error, %peer, "failed to set TCP_NODELAY");
     }
@@ -174,7 +174,7 @@ async fn drive<S>(
                 long_query: aside
                     .map(|rest| LongQuery::new(request.uri(), &rest?))
                     .transpose(),
-                request: request.map(|body| Body::incoming(body, progress)),
+                request: request.map(|body| Body::of_request(body, progress)),
                 peer,
                 proxy,
                 certificate_names: Rc::clone(&certificate_names),

@@ -4,16 +4,12 @@
 //! grant, and a shard sees the others' use too high by less than a grant each. The counters guard no other memory: relaxed order will do.
 
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::atomic::{AtomicU64, AtomicUsize};
+use std::sync::{Arc, Mutex};
 
+use super::kind::SHEDDING_PERCENT;
+use super::reservation::{Reservations, ReservedAccount};
 use super::{Kind, OverBudget, Pressure};
-
-/// From here on, in percent of the limit, background work is refused and the pressure is [`Pressure::Shedding`].
-const SHEDDING_PERCENT: u64 = 80;
-
-/// Queries get memory up to here, in percent of the limit. The rest up to [`SHEDDING_PERCENT`] is the shards' floor for ingest.
-const QUERY_PERCENT: u64 = 75;
 
 /// A grant for each shard is at most this part of the limit, and so many bytes.
 const GRANTS_PART: u64 = 64;
@@ -24,15 +20,28 @@ const MAX_GRANT_BYTES: u64 = 4 << 20;
 pub(crate) struct Pool {
     /// `u64::MAX` when there is none.
     pub(super) limit: u64,
-    shards: u64,
     /// A power of two.
     grant: u64,
     /// Of the limit, what is in use without being charged.
     pub(super) uncounted: AtomicU64,
     borrowed: AtomicU64,
     pub(super) query_refusals: AtomicU64,
-    pub(super) has_forced: AtomicBool,
-    budgets: Mutex<Vec<Weak<Budget>>>,
+    /// The floor of each kind that this process keeps one for, and their sum, in percent.
+    floors: [AtomicU64; Kind::ALL.len()],
+    all_floors: AtomicU64,
+    /// Bytes of forced reservations. They take nothing from the floors.
+    pub(super) forced: AtomicU64,
+    pub(super) reservations: Mutex<Reservations>,
+    usage: Box<[ShardUsage]>,
+    next_shard: AtomicUsize,
+}
+
+/// What one shard uses. Aligned to share no cache line with another shard's.
+#[derive(Debug, Default)]
+#[repr(align(128))]
+struct ShardUsage {
+    used: AtomicU64,
+    by_kind: [AtomicU64; Kind::ALL.len()],
 }
 
 impl Pool {
@@ -42,7 +51,6 @@ impl Pool {
         let shards = shards.max(1) as u64;
         let pool = Arc::new(Self {
             limit,
-            shards,
             grant: 1
                 << (limit / GRANTS_PART / shards)
                     .clamp(1, MAX_GRANT_BYTES)
@@ -50,8 +58,12 @@ impl Pool {
             uncounted: AtomicU64::new(0),
             borrowed: AtomicU64::new(0),
             query_refusals: AtomicU64::new(0),
-            has_forced: AtomicBool::new(false),
-            budgets: Mutex::default(),
+            floors: Default::default(),
+            all_floors: AtomicU64::new(0),
+            forced: AtomicU64::new(0),
+            reservations: Mutex::default(),
+            usage: (0..shards).map(|_| ShardUsage::default()).collect(),
+            next_shard: AtomicUsize::new(0),
         });
         super::collector::export(&pool);
         pool
@@ -59,24 +71,64 @@ impl Pool {
 
     /// For one of its shards.
     pub(super) fn budget(self: &Arc<Self>) -> Arc<Budget> {
-        let budget = Arc::new(Budget {
+        Arc::new(Budget {
             pool: Arc::clone(self),
-            used: AtomicU64::new(0),
-            by_kind: Default::default(),
-        });
-        let mut all = self.budgets.lock().unwrap_or_else(PoisonError::into_inner);
-        all.push(Arc::downgrade(&budget));
-        budget
+            shard: self.next_shard.fetch_add(1, Relaxed) % self.usage.len(),
+            account: None,
+        })
+    }
+
+    pub(super) fn shards(&self) -> u64 {
+        self.usage.len() as u64
     }
 
     pub(super) fn used_for(&self, kinds: &[Kind]) -> u64 {
-        let all = self.budgets.lock().unwrap_or_else(PoisonError::into_inner);
-        let of = |budget: Arc<Budget>| kinds.iter().map(|kind| budget.used_for(*kind)).sum::<u64>();
-        all.iter().filter_map(Weak::upgrade).map(of).sum()
+        let of_shard = |usage: &ShardUsage| {
+            kinds
+                .iter()
+                .map(|kind| usage.by_kind[*kind as usize].load(Relaxed))
+                .sum::<u64>()
+        };
+        self.usage.iter().map(of_shard).sum()
+    }
+
+    pub(super) fn keep_floor(&self, kind: Kind) {
+        let floor = kind.rule().floor;
+        let before = self.floors[kind as usize].swap(floor, Relaxed);
+        self.all_floors.fetch_add(floor - before, Relaxed);
+    }
+
+    pub(super) fn has_floors(&self) -> bool {
+        self.all_floors.load(Relaxed) > 0
+    }
+
+    /// Returns how much the process may use after a charge of this kind that is beyond its floor.
+    fn threshold(&self, kind: Kind) -> u64 {
+        let own = self.floors[kind as usize].load(Relaxed);
+        self.percent(
+            kind.rule()
+                .threshold
+                .min(100 + own - self.all_floors.load(Relaxed)),
+        )
+    }
+
+    /// The same for a charge within its kind's floor. None: so many more bytes are beyond it.
+    fn threshold_in_floor(&self, kind: Kind, bytes: u64) -> Option<u64> {
+        let floor = self.floors[kind as usize].load(Relaxed);
+        // Requests that come in through the floor and then wait would otherwise take the other floors.
+        let excess = match kind {
+            Kind::Ingest => self
+                .used_for(&[Kind::Upload])
+                .saturating_sub(self.percent(Kind::Upload.rule().ceiling)),
+            _ => 0,
+        };
+        (floor > 0
+            && (self.used_for(&[kind]) + excess).saturating_add(bytes) <= self.percent(floor))
+        .then(|| self.percent(100).saturating_add(self.forced.load(Relaxed)))
     }
 
     /// A percentage of what is left of the limit for charges.
-    fn percent(&self, percent: u64) -> u64 {
+    pub(super) fn percent(&self, percent: u64) -> u64 {
         if self.limit == u64::MAX {
             return u64::MAX;
         }
@@ -90,16 +142,29 @@ impl Pool {
     }
 }
 
-/// What one shard uses. Shared by the shard and by every charge on it, and aligned to share no cache line with another shard's.
+/// A shard's access to the pool. Shared by the shard and by every charge on it, and aligned to share no cache line with another shard's.
 #[derive(Debug)]
 #[repr(align(128))]
 pub(super) struct Budget {
     pub(super) pool: Arc<Pool>,
-    used: AtomicU64,
-    by_kind: [AtomicU64; Kind::ALL.len()],
+    shard: usize,
+    /// Some: charges go to a reservation instead of the shard's counters.
+    pub(super) account: Option<ReservedAccount>,
 }
 
 impl Budget {
+    pub(super) fn paid_by(&self, account: ReservedAccount) -> Arc<Self> {
+        Arc::new(Self {
+            pool: Arc::clone(&self.pool),
+            shard: self.shard,
+            account: Some(account),
+        })
+    }
+
+    fn usage(&self) -> &ShardUsage {
+        &self.pool.usage[self.shard]
+    }
+
     pub(super) fn try_charge(
         self: &Arc<Self>,
         bytes: u64,
@@ -114,21 +179,22 @@ impl Budget {
     }
 
     pub(super) fn charge(self: &Arc<Self>, bytes: u64, kind: Kind) -> Charge {
-        let bytes = self.add_within(bytes, kind, u64::MAX).map_or(0, |()| bytes);
-        Charge {
+        let mut charge = Charge {
             budget: Arc::clone(self),
-            bytes,
+            bytes: 0,
             kind,
-        }
+        };
+        charge.resize(bytes);
+        charge
     }
 
-    fn used_for(&self, kind: Kind) -> u64 {
-        self.by_kind[kind as usize].load(Relaxed)
+    pub(super) fn used_for(&self, kind: Kind) -> u64 {
+        self.usage().by_kind[kind as usize].load(Relaxed)
     }
 
     /// What the process uses, as far as this shard can tell.
     fn in_use(&self) -> u64 {
-        let used = self.used.load(Relaxed);
+        let used = self.usage().used.load(Relaxed);
         let spare = self.pool.granted(used) - used;
         self.pool.borrowed.load(Relaxed).saturating_sub(spare)
     }
@@ -142,30 +208,27 @@ impl Budget {
     }
 
     pub(super) fn admits_ingest(&self) -> bool {
-        let pool = &self.pool;
-        match self.pressure() {
-            Pressure::Normal => true,
-            Pressure::Full => false,
-            // Queries were within their part when they began, and live data or a build has grown since.
-            Pressure::Shedding => {
-                let floor = pool.percent(SHEDDING_PERCENT - QUERY_PERCENT) / pool.shards;
-                let others = self.in_use().saturating_sub(pool.used_for(&[Kind::Query]));
-                self.used_for(Kind::Ingest) < floor && others <= pool.percent(SHEDDING_PERCENT)
-            }
-        }
+        self.pressure() == Pressure::Normal
+            || self
+                .pool
+                .threshold_in_floor(Kind::Ingest, 1)
+                .is_some_and(|threshold| self.in_use() < threshold)
     }
 
     /// Takes `bytes` for a charge that has `held` already.
     fn take(&self, held: u64, bytes: u64, kind: Kind) -> Result<(), OverBudget> {
-        let limit = self.pool.percent(match kind {
-            Kind::Background => SHEDDING_PERCENT,
-            Kind::Query | Kind::Cache => QUERY_PERCENT,
-            Kind::Ingest | Kind::LiveData => 100,
-        });
-        self.add_within(bytes, kind, limit).map_err(|used| {
+        let limit = self.pool.threshold(kind);
+        let taken = match &self.account {
+            Some(account) => account.try_take(bytes).map_err(|over| over.used),
+            None => self.add_within(bytes, kind, limit).or_else(|used| {
+                let threshold = self.pool.threshold_in_floor(kind, bytes).ok_or(used)?;
+                self.add_within(bytes, kind, threshold)
+            }),
+        };
+        taken.map_err(|used| {
             // An eighth stands for what even an idle process uses.
-            let is_permanent = kind == Kind::Query && held.saturating_add(bytes) > limit / 8 * 7;
-            if kind == Kind::Query && !is_permanent {
+            let is_permanent = kind.is_read() && held.saturating_add(bytes) > limit / 8 * 7;
+            if kind.is_read() && !is_permanent {
                 self.pool.query_refusals.fetch_add(1, Relaxed);
             }
             OverBudget {
@@ -181,7 +244,7 @@ impl Budget {
     fn add_within(&self, bytes: u64, kind: Kind, ceiling: u64) -> Result<(), u64> {
         let pool = &*self.pool;
         loop {
-            let used = self.used.load(Relaxed);
+            let used = self.usage().used.load(Relaxed);
             let in_use = |borrowed: u64| borrowed.saturating_sub(pool.granted(used) - used);
             let fits = |borrowed: u64| {
                 let after = in_use(borrowed).checked_add(bytes);
@@ -198,11 +261,12 @@ impl Budget {
             }
             .map_err(in_use)?;
             if self
+                .usage()
                 .used
                 .compare_exchange(used, after, Relaxed, Relaxed)
                 .is_ok()
             {
-                self.by_kind[kind as usize].fetch_add(bytes, Relaxed);
+                self.usage().by_kind[kind as usize].fetch_add(bytes, Relaxed);
                 return Ok(());
             }
             // Another thread has dropped a charge of this shard meanwhile.
@@ -211,8 +275,11 @@ impl Budget {
     }
 
     fn give_back(&self, bytes: u64, kind: Kind) {
-        self.by_kind[kind as usize].fetch_sub(bytes, Relaxed);
-        let before = self.used.fetch_sub(bytes, Relaxed);
+        if let Some(account) = &self.account {
+            return account.give_back(bytes);
+        }
+        self.usage().by_kind[kind as usize].fetch_sub(bytes, Relaxed);
+        let before = self.usage().used.fetch_sub(bytes, Relaxed);
         let spare = self.pool.granted(before) - self.pool.granted(before - bytes);
         if spare > 0 {
             self.pool.borrowed.fetch_sub(spare, Relaxed);
@@ -260,6 +327,23 @@ impl Charge {
         }
     }
 
+    /// Holds so many bytes from now on, even if they do not fit.
+    pub fn resize(&mut self, bytes: u64) {
+        match (bytes.checked_sub(self.bytes), &self.budget.account) {
+            (Some(0), _) => {}
+            (None, _) => self.shrink_to(bytes),
+            (Some(more), Some(account)) => {
+                account.take(more);
+                self.bytes = bytes;
+            }
+            (Some(more), None) => {
+                if self.budget.add_within(more, self.kind, u64::MAX).is_ok() {
+                    self.bytes = bytes;
+                }
+            }
+        }
+    }
+
     /// Gives back all but `bytes`; does nothing if it holds less.
     pub fn shrink_to(&mut self, bytes: u64) {
         let back = self.bytes.saturating_sub(bytes);
@@ -280,8 +364,11 @@ impl Charge {
 
     /// Keeps the bytes for another purpose. This is never refused: the memory is in use already.
     pub fn into_kind(mut self, kind: Kind) -> Charge {
-        self.budget.by_kind[self.kind as usize].fetch_sub(self.bytes, Relaxed);
-        self.budget.by_kind[kind as usize].fetch_add(self.bytes, Relaxed);
+        if self.budget.account.is_none() {
+            let by_kind = &self.budget.usage().by_kind;
+            by_kind[self.kind as usize].fetch_sub(self.bytes, Relaxed);
+            by_kind[kind as usize].fetch_add(self.bytes, Relaxed);
+        }
         self.kind = kind;
         self
     }

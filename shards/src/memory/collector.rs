@@ -6,6 +6,7 @@ use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{IntGauge, IntGaugeVec, Opts};
 
+use super::uploads::ABORTED_UPLOADS;
 use super::{Kind, Pool};
 
 /// The registry of metrics is static, so it needs a way to the pools. Only tests have more than one with a limit.
@@ -48,6 +49,7 @@ impl Collector for BudgetCollector {
     fn desc(&self) -> Vec<&Desc> {
         let mut descs = self.used.desc();
         descs.extend(self.limit.desc());
+        descs.extend(ABORTED_UPLOADS.desc());
         descs
     }
 
@@ -56,8 +58,12 @@ impl Collector for BudgetCollector {
         let pools: Vec<Arc<Pool>> = all.iter().filter_map(Weak::upgrade).collect();
         drop(all);
         let whole = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
-        for label in Kind::ALL.map(Kind::label) {
-            let kinds = Vec::from_iter(Kind::ALL.into_iter().filter(|kind| kind.label() == label));
+        for label in Kind::ALL.map(|kind| kind.rule().label) {
+            let kinds = Vec::from_iter(
+                Kind::ALL
+                    .into_iter()
+                    .filter(|kind| kind.rule().label == label),
+            );
             let used = pools.iter().map(|pool| pool.used_for(&kinds)).sum();
             self.used.with_label_values(&[label]).set(whole(used));
         }
@@ -66,6 +72,7 @@ impl Collector for BudgetCollector {
             .set(whole(limits.filter(|limit| *limit != u64::MAX).sum()));
         let mut families = self.used.collect();
         families.extend(self.limit.collect());
+        families.extend(ABORTED_UPLOADS.collect());
         families
     }
 }

@@ -2,62 +2,30 @@
 //!
 //! A process has one limit. Its shards borrow from it in grants, so most charges write only counters of their own shard.
 //! A [`Charge`] gives back what it took when it is dropped, on whatever thread that happens. A charge that does not fit is refused, and
-//! the caller answers with a retryable error. Only [`reserve`] waits.
+//! the caller answers with a retryable error. Only a [`Reservation`] waits. `kind.rs` has the floors and ceilings.
 
 mod budget;
 mod collector;
+mod kind;
+mod reservation;
 #[cfg(test)]
 mod tests;
+mod uploads;
 
+use std::cell::RefCell;
+use std::rc::Rc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
-
-use vivace_boxed::boxed;
 
 use self::budget::Budget;
 pub use self::budget::Charge;
 pub(crate) use self::budget::Pool;
 pub(crate) use self::collector::BudgetCollector;
+pub use self::kind::Kind;
+pub use self::reservation::{Reservation, reserve_for_build, reserve_for_job};
+use self::uploads::WaitingUploads;
+pub(crate) use self::uploads::{UploadProgress, wait_for_upload};
 use crate::context::{self, Shard};
-use crate::time::{Instant, sleep};
-
-/// How often [`reserve`] tries again.
-const RESERVE_RETRY: Duration = Duration::from_millis(100);
-
-/// What memory is used for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Kind {
-    /// Requests on their way in.
-    Ingest,
-    /// Answers on their way out, and what is read for them: refused from 75 % of the limit on.
-    Query,
-    /// Work that can wait: refused from 80 % of the limit on.
-    Background,
-    /// Acknowledged data that is kept in memory to be queried.
-    LiveData,
-    /// The block cache, which is charged once and never given back. `/metrics` counts it with the queries.
-    Cache,
-}
-
-impl Kind {
-    const ALL: [Self; 5] = [
-        Self::Ingest,
-        Self::Query,
-        Self::Background,
-        Self::LiveData,
-        Self::Cache,
-    ];
-
-    fn label(self) -> &'static str {
-        match self {
-            Self::Ingest => "ingest",
-            Self::Query | Self::Cache => "query",
-            Self::Background => "background",
-            Self::LiveData => "live_data",
-        }
-    }
-}
 
 /// How full the budget is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -89,70 +57,64 @@ impl OverBudget {
     }
 }
 
-/// How a shard keeps its budget among its local state.
-struct OfShard(Arc<Budget>);
+/// What a shard keeps of the budget among its local state.
+struct ShardBudgets {
+    own: Arc<Budget>,
+    /// Set while work is polled that a [`Reservation`] covers.
+    reserved: RefCell<Option<Arc<Budget>>>,
+    uploads: WaitingUploads,
+}
+
+impl ShardBudgets {
+    fn new(pool: &Arc<Pool>) -> Self {
+        Self {
+            own: pool.budget(),
+            reserved: RefCell::default(),
+            uploads: WaitingUploads::default(),
+        }
+    }
+}
 
 /// Connects a new shard to the pool of its process. Done once, before anything is charged on it.
 pub(crate) fn install(shard: &Shard, pool: &Arc<Pool>) {
-    shard.local(|| OfShard(pool.budget()));
+    shard.local(|| ShardBudgets::new(pool));
+}
+
+fn shard_budgets() -> Option<Rc<ShardBudgets>> {
+    Some(context::try_current()?.local(|| ShardBudgets::new(&Pool::new(0, 1))))
 }
 
 /// The budget of the current shard; outside shards one without a limit.
 fn current() -> Arc<Budget> {
+    budget_for(Kind::Ingest)
+}
+
+/// Returns the budget that pays for a new charge: the shard's, or that of the reservation which covers the running work.
+fn budget_for(kind: Kind) -> Arc<Budget> {
     static OUTSIDE: OnceLock<Arc<Budget>> = OnceLock::new();
-    let unlimited = || Pool::new(0, 1).budget();
-    match context::try_current() {
-        Some(shard) => Arc::clone(&shard.local(|| OfShard(unlimited())).0),
-        None => Arc::clone(OUTSIDE.get_or_init(unlimited)),
+    let Some(shard) = shard_budgets() else {
+        return Arc::clone(OUTSIDE.get_or_init(|| Pool::new(0, 1).budget()));
+    };
+    match &*shard.reserved.borrow() {
+        Some(reserved) if kind.is_read() || kind == Kind::Job => Arc::clone(reserved),
+        _ => Arc::clone(&shard.own),
     }
+}
+
+/// Declares that this process does a kind of work, so that no other kind takes its floor.
+pub fn keep_floor(kind: Kind) {
+    current().pool.keep_floor(kind);
 }
 
 /// Takes `bytes` if they fit.
 pub fn try_charge(bytes: u64, kind: Kind) -> Result<Charge, OverBudget> {
-    current().try_charge(bytes, kind)
+    budget_for(kind).try_charge(bytes, kind)
 }
 
 /// Takes `bytes` even if they do not fit: only for what is there already and cannot be refused any more (acknowledged data). It makes
 /// room scarcer for everybody who asks.
 pub fn charge(bytes: u64, kind: Kind) -> Charge {
-    current().charge(bytes, kind)
-}
-
-/// The memory of background work that has to be done at some time.
-#[must_use = "the bytes are given back as soon as the reservation is dropped"]
-pub struct Reservation {
-    _charge: Charge,
-    /// The pool whose limit it may exceed.
-    forced: Option<Arc<Pool>>,
-}
-
-impl Drop for Reservation {
-    fn drop(&mut self) {
-        if let Some(pool) = &self.forced {
-            pool.has_forced.store(false, Relaxed);
-        }
-    }
-}
-
-/// Waits until `bytes` fit. After `patience` it takes them all the same, as soon as no other reservation of the process has done so.
-#[boxed]
-pub async fn reserve(bytes: u64, patience: Duration) -> Reservation {
-    let (budget, began) = (current(), Instant::now());
-    loop {
-        if let Ok(charge) = budget.try_charge(bytes, Kind::Background) {
-            return Reservation {
-                _charge: charge,
-                forced: None,
-            };
-        }
-        if began.elapsed() >= patience && !budget.pool.has_forced.swap(true, Relaxed) {
-            return Reservation {
-                _charge: budget.charge(bytes, Kind::Background),
-                forced: Some(Arc::clone(&budget.pool)),
-            };
-        }
-        sleep(RESERVE_RETRY).await;
-    }
+    budget_for(kind).charge(bytes, kind)
 }
 
 /// How full the budget is.
@@ -160,9 +122,13 @@ pub fn pressure() -> Pressure {
     current().pressure()
 }
 
-/// Whether the current shard may read another request with spans. Queries never take its floor from it.
+/// Whether the current shard may read another request with spans. Slow uploads give way first. It takes no lock.
 pub fn admits_ingest() -> bool {
-    current().admits_ingest()
+    let Some(shard) = shard_budgets() else {
+        return true;
+    };
+    shard.uploads.abort_slowest(&shard.own);
+    shard.own.admits_ingest()
 }
 
 /// Bytes in use in the process. It reads a counter of each shard.
@@ -170,9 +136,9 @@ pub fn used() -> u64 {
     current().pool.used_for(&Kind::ALL)
 }
 
-/// The same for one purpose.
-pub fn used_for(kind: Kind) -> u64 {
-    current().pool.used_for(&[kind])
+/// The same for some purposes.
+pub fn used_for(kinds: &[Kind]) -> u64 {
+    current().pool.used_for(kinds)
 }
 
 /// Bytes that may be in use in the process; `u64::MAX` when there is no limit.

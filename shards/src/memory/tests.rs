@@ -1,10 +1,12 @@
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::SeqCst;
+use std::time::Duration;
 
 use proptest::prelude::*;
 
 use super::*;
 use crate::sim::{Ended, Sim};
+use crate::time::{Instant, sleep};
 
 #[test]
 fn background_is_refused_first_then_everybody_and_what_is_dropped_comes_back() {
@@ -87,18 +89,155 @@ fn one_shard_of_many_may_take_nearly_all() {
     assert!(budgets[8].try_charge(1 << 30, Kind::Ingest).is_ok());
 }
 
+const WITH_FLOOR: [Kind; 4] = [Kind::Ingest, Kind::Build, Kind::Query, Kind::Lookup];
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Runs a test in a process that does all kinds of work.
+fn simulate<F: Future<Output = ()> + 'static>(limit: u64, test: fn() -> F) {
+    let ended = Sim::new(1).memory_limit(limit).run(move || async move {
+        WITH_FLOOR.into_iter().for_each(keep_floor);
+        test().await;
+        assert_eq!(used(), 0);
+        Ok(())
+    });
+    assert_eq!(ended.unwrap(), Ended::Finished);
+}
+
+fn take_all(kind: Kind) -> Charge {
+    let mut all = charge(0, kind);
+    // Uploads beyond their ceiling are aborted, or count as ingest.
+    while (kind != Kind::Upload || all.bytes() < kind.rule().ceiling) && all.try_grow(1).is_ok() {}
+    all
+}
+
 #[test]
-fn a_query_does_not_take_the_floor_of_ingest() {
-    let pool = Pool::new(1000, 2);
-    let (one, other) = (pool.budget(), pool.budget());
-    let query = one.try_charge(700, Kind::Query).unwrap();
-    let live = other.charge(150, Kind::LiveData);
-    assert_eq!(one.pressure(), Pressure::Shedding);
-    let requests = one.charge(25, Kind::Ingest);
-    assert!(!one.admits_ingest() && other.admits_ingest());
-    drop((query, live, requests));
-    let _build = one.charge(850, Kind::Background);
-    assert!(!other.admits_ingest());
+fn no_work_takes_the_floor_of_another_kind() {
+    simulate(100, || async {
+        for (first, has_job) in (0..Kind::ALL.len()).flat_map(|at| [(at, false), (at, true)]) {
+            let mut kinds = Kind::ALL;
+            kinds.rotate_left(first);
+            let mut held = vec![take_all(kinds[0])];
+            let _job = reserve_for_job(if has_job { 33 } else { 0 }, SECOND).await;
+            for kind in kinds.into_iter().skip(1) {
+                assert!(kind != Kind::Ingest || admits_ingest());
+                held.push(take_all(kind));
+                assert!(
+                    used_for(&[kind]) >= kind.rule().floor,
+                    "{kind:?} of {kinds:?}"
+                );
+            }
+            assert!(!admits_ingest());
+            assert!(held.iter().map(Charge::bytes).sum::<u64>() <= 100);
+        }
+    });
+}
+
+#[test]
+fn jobs_stay_below_their_ceiling_and_small_ones_do_not_starve_a_large_one() {
+    simulate(1000, || async {
+        let began = Instant::now();
+        let job = async |(bytes, submitted): (u64, u32)| {
+            sleep(submitted * SECOND).await;
+            let _memory = reserve_for_job(bytes, 5 * SECOND).await;
+            let start = began.elapsed().as_secs();
+            sleep(100 * SECOND).await;
+            start
+        };
+        let jobs = [(200, 0), (300, 1), (100, 2), (10, 50), (70, 60)].map(job);
+        assert_eq!(
+            futures_util::future::join_all(jobs).await,
+            [0, 102, 2, 50, 102]
+        );
+    });
+}
+
+#[test]
+fn a_build_does_not_wait_for_a_job() {
+    simulate(1000, || async {
+        let _live = charge(500, Kind::LiveData);
+        let _forced = reserve_for_job(330, SECOND).await;
+        let began = Instant::now();
+        let _build = reserve_for_build(200, 5 * SECOND).await;
+        assert!(began.elapsed() < SECOND / 100 && admits_ingest());
+    });
+}
+
+#[test]
+fn a_job_reads_within_its_reservation_and_beyond_it_if_there_is_room() {
+    simulate(1000, || async {
+        let job = reserve_for_job(300, SECOND).await;
+        let queries = take_all(Kind::Query);
+        let mut read = job
+            .cover(async { try_charge(300, Kind::Query) })
+            .await
+            .unwrap();
+        assert!(read.try_grow(1).is_err() && try_charge(1, Kind::Query).is_err());
+        drop(queries);
+        read.try_grow(100).unwrap();
+        assert_eq!((used(), used_for(&[Kind::Job])), (400, 400));
+        read.shrink_to(10);
+        assert_eq!(used(), 300);
+        drop(job);
+        assert_eq!(used(), 10);
+    });
+}
+
+/// Starts after so many milliseconds, holds `bytes` of the budget, and sends so many pieces of 16 KiB with a pause before each.
+async fn upload((start, bytes, pieces, pause): (u64, u64, u64, u64)) -> bool {
+    sleep(Duration::from_millis(start)).await;
+    let (mut held, mut progress) = (charge(bytes, Kind::Ingest), UploadProgress::start());
+    for piece in 0..pieces {
+        progress.advance(piece << 14);
+        let next = wait_for_upload(&mut held, progress, sleep(Duration::from_millis(pause))).await;
+        assert_eq!(
+            (held.bytes(), held.kind()),
+            (next.map_or(0, |()| bytes), Kind::Ingest)
+        );
+        if next.is_none() {
+            return false;
+        }
+    }
+    true
+}
+
+#[test]
+fn the_slowest_uploads_give_way_above_their_ceiling() {
+    simulate(1000, || async {
+        let uploads = [
+            (0, 100, 100, 100),
+            (1000, 100, 9, 1000),
+            (3000, 100, 9, 10),
+            (60_000, 700, 9, 1000),
+        ];
+        assert_eq!(
+            futures_util::future::join_all(uploads.map(upload)).await,
+            [true, false, true, true]
+        );
+    });
+}
+
+#[test]
+fn a_large_healthy_upload_outlasts_slow_clients_that_keep_coming() {
+    simulate(1000, || async {
+        let slow = (0..300).map(|number| (number * 10, 10, 9, 1000));
+        let all = [(500, 300, 900, 2)].into_iter().chain(slow).map(upload);
+        let finished = futures_util::future::join_all(all).await;
+        assert!(finished[0] && finished.iter().filter(|is| **is).count() <= 26);
+    });
+}
+
+#[test]
+fn equally_slow_uploads_above_their_ceiling_do_not_all_abort_each_other() {
+    simulate(1000, || async {
+        // Each takes 6.4 s, and 25 fit: about 140 at best.
+        let all = (0..600).map(|number| upload((number * 53, 10, 64, 100)));
+        let finished = futures_util::future::join_all(all)
+            .await
+            .into_iter()
+            .filter(|is| *is)
+            .count();
+        assert!((50..200).contains(&finished), "{finished}");
+    });
 }
 
 #[test]
@@ -136,11 +275,11 @@ fn shards_share_the_limit_and_charges_go_back_from_any_thread() {
 }
 
 #[test]
-fn only_one_reservation_at_a_time_exceeds_the_limit() {
+fn only_one_build_at_a_time_exceeds_the_limit() {
     let ended = Sim::new(1).memory_limit(1000).run(|| async {
         let (began, second) = (Instant::now(), Duration::from_secs(1));
         let work = async |bytes: u64| {
-            let _room = reserve(bytes, 5 * second).await;
+            let _room = reserve_for_build(bytes, 5 * second).await;
             let start = began.elapsed().as_secs();
             assert!(used() <= 1500);
             sleep(100 * second).await;

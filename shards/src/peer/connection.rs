@@ -25,6 +25,9 @@ use crate::limits::{
 use crate::memory::{self, Kind, OverBudget};
 use crate::time::{self, Instant};
 
+/// Messages up to this size are sent however full the memory budget is.
+const SMALL_MESSAGE_BYTES: usize = 1024;
+
 /// How another process is asked.
 #[derive(Clone, Debug)]
 pub struct ConnectionOptions {
@@ -195,9 +198,12 @@ impl Connection {
         let Ok(Ok(_turn)) = time::timeout(limit, inner.turns.acquire()).await else {
             return Err(RemoteError::Busy { peer });
         };
-        // For the copy that is sent.
-        let _charge = memory::try_charge(bytes as u64, inner.kind)
-            .map_err(|source| RemoteError::Memory { peer, source })?;
+        // For the copy that is sent. A lookup's small request must not fail because queries have the memory.
+        let _charge = match bytes <= SMALL_MESSAGE_BYTES {
+            true => memory::charge(bytes as u64, inner.kind),
+            false => memory::try_charge(bytes as u64, inner.kind)
+                .map_err(|source| RemoteError::Memory { peer, source })?,
+        };
         loop {
             let client = inner.link.client(asked, deadline).await;
             let client = client.map_err(|reason| RemoteError::NoConnection { peer, reason })?;

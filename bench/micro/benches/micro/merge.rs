@@ -1,7 +1,6 @@
 //! Merging blocks, with its peak of memory and the longest time for which it does not yield.
 
 use std::cell::{Cell, LazyCell};
-use std::collections::HashSet;
 use std::io;
 use std::ops::Range;
 use std::time::{Duration, Instant};
@@ -98,13 +97,7 @@ fn merge_all(blocks: &[InputBlock], pause: Pause) -> u64 {
         ranges: &block.data,
     }));
     let mut sink = Counted::default();
-    let merged = block_on(merge(
-        &inputs,
-        &options(),
-        &HashSet::new(),
-        &mut sink,
-        pause,
-    ));
+    let merged = block_on(merge(&inputs, &options(), &[], &mut sink, pause));
     let spans: u64 = blocks.iter().map(|block| block.built.spans).sum();
     assert_eq!(merged.unwrap().built.unwrap().spans, spans);
     sink.0

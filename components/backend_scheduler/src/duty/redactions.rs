@@ -33,15 +33,25 @@ impl Inner {
         };
         let mut has_finished = false;
         for tenant in &due {
+            // First: a block that becomes readable in between is then in both.
+            let blocks = self.deps.blocklist.snapshot(tenant);
             let live = self.deps.blocklist.for_queries(tenant).live;
             let state = &mut *self.state.borrow_mut();
             let (jobs, is_in_blocks) = (&mut state.jobs, listed.contains(tenant));
-            let done =
-                (state.batches).go_on(tenant, jobs, &live, is_in_blocks, &self.config, now());
+            let done = (state.batches).go_on(
+                tenant,
+                jobs,
+                (&live, &blocks),
+                is_in_blocks,
+                &self.config,
+                now(),
+            );
             if let Some(done) = done.filter(|done| !done.dry_run) {
                 has_finished = true;
                 self.indexer.purge(tenant);
-                self.deps.hider.finish((tenant, &done.id), done.seen);
+                self.deps
+                    .hider
+                    .finish(&Arc::clone(&done.id), done.into_examined(&state.jobs));
             }
         }
         if !due.is_empty() {
@@ -53,7 +63,7 @@ impl Inner {
             // The periodic write tries again, and reports the failure.
             let _ = self.write_work(&held).await;
         }
-        let is_running = |tenant: &str| self.state.borrow().batches.applies_to(tenant);
+        let is_running = |batch: &str| self.state.borrow().batches.is_running(batch);
         for repeat in self.deps.hider.release_finished(&is_running).await {
             let (tenant, batch) = (Arc::clone(&repeat.tenant), Arc::clone(&repeat.batch));
             let (tenant, batch) = (&*tenant, &*batch);

@@ -1,6 +1,7 @@
 //! Traces that are being removed: hidden from the acknowledgement on, until they are in no block and no file of the ingest log.
 
 mod log;
+mod release;
 mod steps;
 mod waits;
 
@@ -54,7 +55,7 @@ pub(crate) struct HiddenTraces {
     prune_at: Cell<Option<Instant>>,
     /// Log files are being overwritten.
     is_erasing: Cell<bool>,
-    /// By tenant.
+    /// By batch.
     progress: RefCell<BTreeMap<String, Progress>>,
     waits: Waits,
 }
@@ -93,11 +94,15 @@ impl HiddenTraces {
     }
 
     /// Reads the pending redactions and changes them, durably. `what` must be idempotent.
-    async fn change(&self, what: &dyn Fn(&mut Document)) -> Result<Document, BoxError> {
+    async fn change(
+        &self,
+        what: impl Fn(&mut Document) + Send + Sync + 'static,
+    ) -> Result<Document, BoxError> {
         let _changing = self.changing.hold().await;
         let intact = self.document.borrow().clone();
         let changed =
-            vivace_redaction::change(&self.context.storage, intact.as_ref(), what).await?;
+            vivace_redaction::change(&self.context.storage, intact.as_ref(), Arc::new(what))
+                .await?;
         self.context.redactions.replace(changed.clone());
         self.document.replace(Some(changed.clone()));
         let is_idle = matches!(self.log, IngestLog::Embedded(..)) && changed.pending.is_empty();
@@ -110,25 +115,31 @@ impl HiddenTraces {
         Ok(changed)
     }
 
-    /// Hides traces. Those of the tenant's former redaction stay hidden, and are released with these.
+    /// Hides traces. Those of the tenant's earlier redactions stay hidden.
     async fn add(&self, tenant: &str, batch: &str, traces: TraceSet) -> Result<(), BoxError> {
         let commits = self.context.query_blocklist.for_queries(tenant).commits;
-        let add = |document: &mut Document| {
-            let mut entry = RunningRedaction {
-                batch: batch.to_owned(),
-                traces: traces.clone(),
-                ..RunningRedaction::default()
-            };
-            if self.can_search() {
-                entry.barrier = Barrier::unknown(&commits);
-            }
-            // Workers run a query only if no traces are hidden.
-            if let Some(former) = document.pending.get(tenant).filter(|_| !traces.is_empty()) {
-                entry.traces.extend(&former.traces);
-            }
-            document.pending.insert(tenant.to_owned(), Arc::new(entry));
+        let barrier = if self.can_search() {
+            Barrier::unknown(&commits)
+        } else {
+            Barrier::default()
         };
-        self.change(&add).await.map(drop)
+        let (tenant, batch) = (tenant.to_owned(), batch.to_owned());
+        let add = move |document: &mut Document| match document.pending.get_mut(&tenant) {
+            // Workers run a query only if no traces are hidden.
+            Some(entry) if !traces.is_empty() => {
+                Arc::make_mut(entry).push(&batch, &traces, barrier.clone())
+            }
+            _ => {
+                let entry = RunningRedaction {
+                    batch: batch.clone(),
+                    traces: traces.clone().into(),
+                    barrier: barrier.clone(),
+                    ..RunningRedaction::default()
+                };
+                document.pending.insert(tenant.clone(), Arc::new(entry));
+            }
+        };
+        self.change(add).await.map(drop)
     }
 
     /// The traces to hide. Empty for a query that only workers can run, each on the block that it rewrites.
@@ -137,14 +148,6 @@ impl HiddenTraces {
         tenant: &str,
         criteria: &Criteria,
     ) -> Result<TraceSet, SchedulerRefusal> {
-        let unreadable = self.context.blocklist.unreadable(tenant);
-        if !unreadable.is_empty() {
-            tracing::warn!(
-                tenant,
-                blocks = ?unreadable,
-                "the redaction skips blocks whose meta is damaged; submit it again if they are repaired"
-            );
-        }
         if !self.can_search() {
             tracing::warn!(
                 tenant,
@@ -181,20 +184,19 @@ impl HiddenTraces {
     }
 
     /// Takes out how far a redaction is, for a step. Only one step runs at a time.
-    fn take_progress(&self, tenant: &str, batch: &str) -> Progress {
-        let known = self.progress.borrow_mut().remove(tenant);
-        let known = known.filter(|progress| progress.batch == batch);
+    fn take_progress(&self, batch: &str) -> Progress {
+        let known = self.progress.borrow_mut().remove(batch);
         known.unwrap_or_else(|| Progress::new(batch))
     }
 
-    fn put_progress(&self, tenant: &str, progress: Progress) {
-        (self.progress.borrow_mut()).insert(tenant.to_owned(), progress);
+    fn put_progress(&self, progress: Progress) {
+        (self.progress.borrow_mut()).insert(progress.batch.clone(), progress);
     }
 
     /// Reads the pending redactions and prunes the hashes of released ones, each when it is due.
     async fn upkeep(&self) {
         if Instant::now() >= self.check_at.get()
-            && let Err(error) = self.change(&|_| {}).await
+            && let Err(error) = self.change(|_| {}).await
         {
             tracing::warn!(%error, "failed to read the pending redactions; retrying");
             self.check_at.set(Instant::now() + RETRY_MOST);
@@ -279,6 +281,10 @@ impl TraceHider for HiddenTraces {
         .boxed_local()
     }
 
+    fn can_hide(&self, criteria: &Criteria) -> bool {
+        self.can_search() || matches!(criteria, Criteria::TraceIds(_))
+    }
+
     fn reset(&self) {
         self.document.take();
         self.progress.take();
@@ -294,7 +300,7 @@ impl TraceHider for HiddenTraces {
         criteria: &'a Criteria,
     ) -> LocalBoxFuture<'a, LogProgress> {
         async move {
-            let mut progress = self.take_progress(tenant, batch);
+            let mut progress = self.take_progress(batch);
             let step = self.list_log(tenant, criteria, &mut progress);
             let listed = self.waits.attempt(tenant, batch, step).await;
             let reached = match (listed, &progress.barrier) {
@@ -302,16 +308,16 @@ impl TraceHider for HiddenTraces {
                 (None, Some(_)) => LogProgress::Waiting,
                 (None, None) => LogProgress::NoBarrier,
             };
-            self.put_progress(tenant, progress);
+            self.put_progress(progress);
             reached
         }
         .boxed_local()
     }
 
-    fn finish(&self, (tenant, batch): (&str, &str), examined: HashSet<Uuid>) {
-        let mut progress = self.take_progress(tenant, batch);
+    fn finish(&self, batch: &str, examined: HashSet<Uuid>) {
+        let mut progress = self.take_progress(batch);
         progress.finish(examined);
-        self.put_progress(tenant, progress);
+        self.put_progress(progress);
     }
 
     fn release_finished<'a>(
@@ -323,20 +329,13 @@ impl TraceHider for HiddenTraces {
             let document = self.document.borrow().clone().unwrap_or_default();
             let mut repeats = Vec::new();
             for tenant in document.pending.keys() {
-                // A redaction may be submitted during any step.
-                while let Some(entry) = self.pending(tenant).filter(|_| !is_running(tenant)) {
-                    let mut progress = self.take_progress(tenant, &entry.batch);
-                    let step = self.release(tenant, &entry, &mut progress);
-                    let outcome = self.waits.attempt(tenant, &entry.batch, step).await;
-                    self.put_progress(tenant, progress);
-                    if !matches!(outcome, Some(None)) {
-                        repeats.extend(outcome.flatten());
-                        break;
-                    }
-                }
+                repeats.extend(self.advance(tenant, is_running).await);
             }
-            let is_known = |tenant: &str| is_running(tenant) || self.pending(tenant).is_some();
-            (self.progress.borrow_mut()).retain(|tenant, _| is_known(tenant));
+            let document = self.document.borrow().clone().unwrap_or_default();
+            let stages = document.pending.values().flat_map(|entry| entry.stages());
+            let pending: HashSet<&str> = stages.map(|stage| stage.batch).collect();
+            let is_known = |batch: &str| pending.contains(batch) || is_running(batch);
+            (self.progress.borrow_mut()).retain(|batch, _| is_known(batch));
             self.waits.retain(is_known);
             repeats
         }

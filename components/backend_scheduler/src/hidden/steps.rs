@@ -1,4 +1,4 @@
-//! The steps of a redaction beside its jobs: the barrier before `redaction done`, and from there to the release of its IDs.
+//! The steps of a redaction beside its jobs: the barrier before `redaction done`, and the verification after it.
 //!
 //! Each step waits for a position or checks blocks, and can be repeated. A scheduler that has just acquired the lease begins with a new
 //! barrier, since a later one is always safe.
@@ -7,12 +7,8 @@ use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::try_join_all;
 use uuid::Uuid;
-use vivace_messages::Message;
-use vivace_protocol::internal::TraceSet;
-use vivace_redaction::{Barrier, Document, Released, RunningRedaction, age, tombstones};
-use vivace_shards::BoxError;
+use vivace_redaction::{Barrier, Document, Released, RunningRedaction, tombstones};
 use vivace_shards::time::{Instant, unix_nanos};
 
 use super::HiddenTraces;
@@ -58,26 +54,43 @@ impl Progress {
     }
 }
 
-fn of_store(error: impl std::fmt::Display) -> Awaited {
+pub(super) fn of_store(error: impl std::fmt::Display) -> Awaited {
     Cause::ObjectStore.because(error)
 }
 
 impl HiddenTraces {
-    /// Changes a tenant's entry, unless another redaction has taken its place.
-    async fn change_entry(
+    /// Changes a tenant's entry, if it still has the batch. `what` gets the batch too.
+    pub(super) async fn change_entry(
         &self,
         tenant: &str,
         batch: &str,
-        what: &dyn Fn(&mut RunningRedaction, &mut Released),
+        what: impl Fn(&mut RunningRedaction, &str, &mut Released) + Send + Sync + 'static,
     ) -> Result<(), Awaited> {
-        let change = |document: &mut Document| {
-            if let Some(entry) = document.pending.get_mut(tenant)
-                && entry.batch == batch
+        let (tenant, batch) = (tenant.to_owned(), batch.to_owned());
+        let change = move |document: &mut Document| {
+            if let Some(entry) = document.pending.get_mut(&tenant)
+                && entry.includes(&batch)
             {
-                what(Arc::make_mut(entry), &mut document.released);
+                what(Arc::make_mut(entry), &batch, &mut document.released);
             }
         };
-        self.change(&change).await.map(drop).map_err(of_store)
+        self.change(change).await.map(drop).map_err(of_store)
+    }
+
+    /// Stores a redaction's barrier, and when it was verified.
+    async fn store_progress(
+        &self,
+        tenant: &str,
+        batch: &str,
+        barrier: Barrier,
+        verified_at: u64,
+    ) -> Result<(), Awaited> {
+        let stored = self.change_entry(tenant, batch, move |entry, batch, _| {
+            if let Some(stored) = entry.progress_mut(batch) {
+                (*stored.0, *stored.1) = (barrier.clone(), verified_at);
+            }
+        });
+        stored.await
     }
 
     /// Takes a barrier if there is none. Succeeds when it has passed and the blocks have been listed since.
@@ -92,10 +105,8 @@ impl HiddenTraces {
             None => {
                 let is_served = |partition| self.queries.has_live_store(partition);
                 let barrier = self.log.barrier(tenant, &is_served).await?;
-                let store = |entry: &mut RunningRedaction, _: &mut _| {
-                    (entry.barrier, entry.verified_at) = (barrier.clone(), 0);
-                };
-                self.change_entry(tenant, &progress.batch, &store).await?;
+                self.store_progress(tenant, &progress.batch, barrier.clone(), 0)
+                    .await?;
                 progress.barrier.insert(barrier)
             }
         };
@@ -119,9 +130,13 @@ impl HiddenTraces {
             return Ok(());
         }
         if progress.barrier.is_none() {
-            let document = self.change(&|_| {}).await.map_err(of_store)?;
+            let document = self.change(|_| {}).await.map_err(of_store)?;
             // The object was deleted, or Tempo's scheduler has accepted the redaction.
-            if !document.pending.contains_key(tenant) {
+            if !document
+                .pending
+                .get(tenant)
+                .is_some_and(|entry| entry.includes(&progress.batch))
+            {
                 match self.to_redact(tenant, criteria).await {
                     Ok(traces) if traces.is_empty() => {}
                     Ok(traces) => {
@@ -154,69 +169,23 @@ impl HiddenTraces {
         Ok(())
     }
 
-    /// Takes a redaction that is done to its end. Some: its traces are in a new block, and workers have to remove them.
-    pub(super) async fn release(
-        &self,
-        tenant: &str,
-        entry: &RunningRedaction,
-        progress: &mut Progress,
-    ) -> Result<Option<Repeat>, Awaited> {
-        let batch = &*entry.batch;
-        if entry.traces.is_empty() {
-            self.erase().await?;
-            let remove = |document: &mut Document| {
-                (document.pending).retain(|of, entry| of != tenant || entry.batch != batch);
-            };
-            return self.change(&remove).await.map(|_| None).map_err(of_store);
-        }
-        if entry.verified_at == 0 {
-            return self.verify(tenant, entry, progress).await;
-        }
-        let is_kafka = matches!(self.log, IngestLog::Kafka(..));
-        if is_kafka {
-            // Release 0.2 knows no floor. Its live stores keep committed records this long, with those that came up to as long before.
-            let stay = self
-                .context
-                .limits
-                .config()
-                .live_store
-                .complete_block_timeout;
-            let left = (stay.as_std().saturating_mul(2)).saturating_sub(age(entry.verified_at));
-            if !left.is_zero() {
-                return Err(Cause::LiveStores.because(format!("{} s left", left.as_secs())));
-            }
-            if !entry.barrier.is_of(&*self.log.commits(tenant).await?) {
-                progress.barrier = None;
-                let again = |entry: &mut RunningRedaction, _: &mut _| entry.verified_at = 0;
-                return self
-                    .change_entry(tenant, batch, &again)
-                    .await
-                    .map(|()| None);
-            }
-        }
-        self.is_erasing.set(false);
-        let release = |entry: &mut RunningRedaction, released: &mut Released| {
-            if is_kafka {
-                released.add(entry);
-            }
-            entry.traces = TraceSet::default();
-        };
-        self.change_entry(tenant, batch, &release)
-            .await
-            .map(|()| None)
-    }
-
     /// Checks that no block has the traces once the samplers have forgotten them, and all that was acknowledged by then is in blocks.
-    async fn verify(
+    /// Some: they are in a new block, and workers have to remove them.
+    pub(super) async fn verify(
         &self,
         tenant: &str,
-        entry: &RunningRedaction,
+        entry: &Arc<RunningRedaction>,
         progress: &mut Progress,
     ) -> Result<Option<Repeat>, Awaited> {
+        let batch = &progress.batch.clone();
         if let Some(samplers) = self.queries.samplers_of(tenant)
             && !progress.is_past_samplers
         {
-            let pending = samplers.forget(tenant, &entry.batch).await;
+            let mut pending = samplers.forget(tenant, batch).await;
+            if matches!(pending, Ok(Some(_))) && *batch != entry.batch {
+                // Samplers of release 0.3 know only the last redaction, which has all traces.
+                pending = samplers.forget(tenant, &entry.batch).await;
+            }
             if let Some(partition) = pending.map_err(|error| Cause::Sampler.because(error))? {
                 let why = format!("the spans have not expired in adaptive partition {partition}");
                 return Err(Cause::Sampler.because(why));
@@ -227,10 +196,15 @@ impl HiddenTraces {
         let is_served = |partition| self.queries.has_live_store(partition);
         self.pass_barrier(tenant, progress, &is_served).await?;
         let (listed, began) = (unix_nanos(), Instant::now());
+        // First: a poll may move a block from this list to the other.
+        if let Some(block) = self.context.query_blocklist.unreadable(tenant).first() {
+            return Err(Cause::UnreadableBlock.because(format!("the meta of block {block}")));
+        }
         let blocks = self.context.query_blocklist.for_queries(tenant);
-        let has_traces = async |meta| {
-            let found = self.queries.is_in_block(meta, &entry.traces).await;
-            found.map_err(|error| Cause::Verification.because(error))
+        let has_traces = async |meta| match self.queries.traces_in_block(meta, &entry.traces).await
+        {
+            Ok(found) => Ok(found.iter().any(|id| entry.belongs_to(batch, id))),
+            Err(error) => Err(Cause::UnreadableBlock.because(error)),
         };
         for meta in blocks.live.iter() {
             let block = meta.block_id;
@@ -242,6 +216,11 @@ impl HiddenTraces {
             }
             if !has_traces(meta).await? {
                 progress.clean.insert(block);
+            } else if *batch != entry.batch {
+                // The jobs of a later redaction remove all hidden traces.
+                let joined =
+                    self.change_entry(tenant, batch, |entry, batch, _| entry.join_next(batch));
+                return joined.await.map(|()| None);
             } else if progress.runs <= REPEATS_MOST {
                 progress.barrier = None;
                 let ids = entry.traces.iter().take(TRACE_IDS).map(|id| id.0);
@@ -265,49 +244,21 @@ impl HiddenTraces {
                 return Err(Cause::Verification.because(why));
             }
         }
-        if let (IngestLog::Kafka(..), Some(barrier)) = (&self.log, progress.barrier.clone()) {
-            let redaction = Arc::new(RunningRedaction {
-                barrier,
-                ..entry.clone()
-            });
-            let written = tombstones::write(&self.context.storage, tenant, redaction);
+        let barrier = progress.barrier.clone().unwrap_or_default();
+        if let IngestLog::Kafka(..) = &self.log {
+            let written = tombstones::write(
+                &self.context.storage,
+                tenant,
+                Arc::clone(entry),
+                batch.clone(),
+                barrier.clone(),
+            );
             written.await.map_err(of_store)?;
             self.prune_at.update(|at| at.or(Some(Instant::now())));
         }
-        let verified = |entry: &mut RunningRedaction, _: &mut _| entry.verified_at = listed;
-        self.change_entry(tenant, &entry.batch, &verified)
-            .await
-            .map(|()| None)
-    }
-
-    /// Overwrites what the files of an embedded ingest log and adaptive log have.
-    async fn erase(&self) -> Result<(), Awaited> {
-        let IngestLog::Embedded(shards, _) = &self.log else {
-            return Ok(());
-        };
-        let begin = !self.is_erasing.get();
-        let asked = async {
-            let erase = |shard| shards.ask(shard, |reply| Message::Erase { begin, reply });
-            let ingest = try_join_all((0..shards.count()).map(erase)).await?;
-            let adaptive = match self.queries.samplers() {
-                Some(samplers) => samplers.erase(begin).await?,
-                None => true,
-            };
-            Ok::<_, BoxError>((
-                ingest.into_iter().position(|is_erased| !is_erased),
-                adaptive,
-            ))
-        };
-        let erased = asked
-            .await
-            .map_err(|error| Cause::LogFiles.because(error))?;
-        self.is_erasing.set(erased != (None, true));
-        match erased {
-            (Some(shard), _) => {
-                Err(Cause::LogFiles.because(format!("the ingest log of shard {shard}")))
-            }
-            (None, false) => Err(Cause::LogFiles.because("the adaptive log")),
-            (None, true) => Ok(()),
-        }
+        self.store_progress(tenant, batch, barrier, listed).await?;
+        // If it has to be verified again, it may have more traces by then.
+        *progress = Progress::new(batch);
+        Ok(None)
     }
 }

@@ -23,6 +23,7 @@ pub(super) enum Cause {
     Publication,
     Sampler,
     Verification,
+    UnreadableBlock,
     LiveStores,
     LogFiles,
 }
@@ -36,6 +37,7 @@ impl Cause {
             Self::Publication => "a new block to be published",
             Self::Sampler => "a sampler",
             Self::Verification => "the last check of the blocks",
+            Self::UnreadableBlock => "a block that cannot be read",
             Self::LiveStores => "live stores to release the spans",
             Self::LogFiles => "the log files to be overwritten",
         }
@@ -44,7 +46,7 @@ impl Cause {
     /// A longer wait is overdue.
     fn patience(self) -> Duration {
         match self {
-            Self::Kafka | Self::ObjectStore => Duration::ZERO,
+            Self::Kafka | Self::ObjectStore | Self::UnreadableBlock => Duration::ZERO,
             Self::BlockBuilder | Self::Publication => Duration::from_secs(600),
             Self::Sampler | Self::Verification | Self::LogFiles => Duration::from_secs(3600),
             // It ends by the clock.
@@ -67,7 +69,7 @@ pub(super) struct Awaited {
 }
 
 struct Wait {
-    batch: String,
+    tenant: String,
     awaited: Awaited,
     since: Instant,
     next_attempt: Instant,
@@ -80,7 +82,7 @@ impl Wait {
     }
 }
 
-/// By tenant.
+/// By batch.
 #[derive(Default)]
 pub(super) struct Waits(RefCell<BTreeMap<String, Wait>>);
 
@@ -92,22 +94,21 @@ impl Waits {
         batch: &str,
         step: impl Future<Output = Result<T, Awaited>>,
     ) -> Option<T> {
-        let is_paused = |wait: &Wait| wait.batch == batch && Instant::now() < wait.next_attempt;
-        if self.0.borrow().get(tenant).is_some_and(is_paused) {
+        let is_paused = |wait: &Wait| Instant::now() < wait.next_attempt;
+        if self.0.borrow().get(batch).is_some_and(is_paused) {
             return None;
         }
         let outcome = step.await;
-        let before = self.0.borrow_mut().remove(tenant);
+        let before = self.0.borrow_mut().remove(batch);
         let awaited = match outcome {
             Ok(done) => return Some(done),
             Err(awaited) => awaited,
         };
-        let before =
-            before.filter(|wait| wait.batch == batch && wait.awaited.cause == awaited.cause);
+        let before = before.filter(|wait| wait.awaited.cause == awaited.cause);
         let (since, warned) =
             before.map_or((Instant::now(), None), |wait| (wait.since, wait.warned));
         let mut wait = Wait {
-            batch: batch.to_owned(),
+            tenant: tenant.to_owned(),
             awaited,
             since,
             next_attempt: Instant::now() + (since.elapsed() / 4).min(PAUSE_MOST),
@@ -126,18 +127,18 @@ impl Waits {
                 "a redaction is waiting for {what}; no query returns its traces"
             );
         }
-        self.0.borrow_mut().insert(tenant.to_owned(), wait);
+        self.0.borrow_mut().insert(batch.to_owned(), wait);
         None
     }
 
     pub(super) fn retain(&self, keeps: impl Fn(&str) -> bool) {
-        self.0.borrow_mut().retain(|tenant, _| keeps(tenant));
+        self.0.borrow_mut().retain(|batch, _| keeps(batch));
     }
 
     pub(super) fn all(&self) -> Vec<RedactionWait> {
-        let shown = |(tenant, wait): (&String, &Wait)| RedactionWait {
-            tenant: tenant.clone(),
-            batch: wait.batch.clone(),
+        let shown = |(batch, wait): (&String, &Wait)| RedactionWait {
+            tenant: wait.tenant.clone(),
+            batch: batch.clone(),
             waiting_for: format!("{}: {}", wait.awaited.cause.name(), wait.awaited.detail),
             is_overdue: wait.is_overdue(),
         };

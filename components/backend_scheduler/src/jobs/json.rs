@@ -85,6 +85,9 @@ struct RedactionJson {
     start_time_unix_nano: Option<i64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     end_time_unix_nano: Option<i64>,
+    /// The block has been rewritten. Tempo and releases up to 0.3 ignore it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    vivace_replaced: Option<bool>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -145,11 +148,16 @@ impl JobJson {
             }
             Task::Retention => detail.retention = Some(Nothing {}),
             Task::Redaction {
-                batch, redaction, ..
+                batch,
+                redaction,
+                is_replaced,
             } => {
                 detail.batch_id = Some(batch.to_string());
                 let full = full && job.stage == Stage::Running;
-                detail.redaction = Some(RedactionJson::of(redaction, full));
+                detail.redaction = Some(RedactionJson {
+                    vivace_replaced: is_replaced.then_some(true),
+                    ..RedactionJson::of(redaction, full)
+                });
             }
         }
         Self {
@@ -185,6 +193,7 @@ impl JobJson {
                 let batch = detail.batch_id.as_deref().unwrap_or_default();
                 let (batch, criteria) = criteria(batch).ok_or("its redaction has ended")?;
                 let redaction = detail.redaction.as_ref().ok_or("missing block ID")?;
+                let is_replaced = redaction.vivace_replaced.unwrap_or(false);
                 let redaction = Redaction {
                     block: redaction.block_id,
                     criteria,
@@ -193,7 +202,7 @@ impl JobJson {
                 Task::Redaction {
                     batch,
                     redaction,
-                    is_replaced: false,
+                    is_replaced,
                 }
             }
             Ok(JobType::Unspecified) | Err(_) => return Err("unknown job type"),

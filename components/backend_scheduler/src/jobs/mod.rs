@@ -13,7 +13,7 @@ use vivace_protocol::backend_work::{Assigned, FailureKind, Redaction, Work};
 use vivace_protocol::tempopb::backend_scheduler::JobType;
 
 pub(crate) use self::table::{Jobs, SHARDS, shard_of};
-use crate::limits::{MOST_FAILURES, PAUSE_FIRST, PAUSE_MOST};
+use crate::limits::{MOST_FAILURES, PAUSE_FIRST, PAUSE_MOST, REDACTION_PAUSE_MOST};
 use crate::status::JobState;
 
 /// A job, from the time on when it is decided.
@@ -51,7 +51,7 @@ pub(crate) enum Task {
     Redaction {
         batch: Arc<str>,
         redaction: Redaction,
-        /// The block was written anew, without the traces. Not known of jobs that are older than the process.
+        /// The block was written anew, without the traces.
         is_replaced: bool,
     },
 }
@@ -130,6 +130,11 @@ impl Job {
         self.stage == Stage::Failed && self.failures >= MOST_FAILURES
     }
 
+    /// Whether it is a compaction that has failed to read an input. It has written no output, so other jobs may take its blocks.
+    pub(crate) fn has_failed_to_read(&self) -> bool {
+        self.stage == Stage::Failed && matches!(self.failure, FailureKind::UnreadableInput(_))
+    }
+
     /// The input of a wide compaction whose rows could not be read. Such a job has written no output.
     pub(crate) fn unreadable_input(&self) -> Option<Uuid> {
         let inputs = self.blocks();
@@ -161,7 +166,11 @@ impl Job {
         }
         self.ended = now;
         (self.why, self.failure) = (why, kind);
-        let pause = Backoff::new(PAUSE_FIRST, PAUSE_MOST).delay_after(self.failures);
+        let longest = match self.task {
+            Task::Redaction { .. } => REDACTION_PAUSE_MOST,
+            _ => PAUSE_MOST,
+        };
+        let pause = Backoff::new(PAUSE_FIRST, longest).delay_after(self.failures);
         self.again_at = now.saturating_add(nanos(pause));
         self.stage = match self.task {
             // It has to be done, and so waits as before.

@@ -8,7 +8,7 @@ use vivace_protocol::backend_work::Criteria;
 use vivace_protocol::tempopb::backend_scheduler::{RedactionBatch, RedactionMode};
 
 use super::submit::wanted;
-use crate::jobs::{Job, Stage, Task};
+use crate::jobs::{Job, Jobs, Stage, Task};
 
 /// The `quiet_until` of a batch that waits for the end offsets of the ingest log. Older releases keep such a batch open too.
 pub(crate) const AWAITS_LOG: i64 = i64::MAX;
@@ -36,6 +36,19 @@ pub(crate) struct Batch {
     /// Jobs that wait, by the time from which on they may be done.
     waiting: BTreeSet<(i64, String)>,
     running: usize,
+    /// The open jobs that have failed before.
+    failing: BTreeSet<String>,
+    /// The tenant's blocks whose meta cannot be read. It is not done while there are any.
+    pub unreadable: Vec<Uuid>,
+    /// The blocks whose jobs it has taken over. A late report may be for the traces of the earlier redaction alone.
+    inherited: Vec<Uuid>,
+    /// The stalled redaction whose place it takes, until it is durable.
+    pub predecessor: Option<Box<Self>>,
+}
+
+fn failing_job<'j>(jobs: &'j Jobs, id: &str) -> Option<&'j Job> {
+    jobs.get(id)
+        .filter(|job| job.failures > 0 && job.stage != Stage::Succeeded)
 }
 
 impl Batch {
@@ -61,6 +74,10 @@ impl Batch {
             is_complete: dry_run,
             waiting: BTreeSet::new(),
             running: 0,
+            failing: BTreeSet::new(),
+            unreadable: Vec::new(),
+            inherited: Vec::new(),
+            predecessor: None,
         }
     }
 
@@ -77,11 +94,15 @@ impl Batch {
 
     /// A job waits, or waits again.
     pub(crate) fn wait(&mut self, job: &Job) {
+        if job.failures > 0 {
+            self.failing.insert(job.id.clone());
+        }
         self.waiting.insert((job.again_at, job.id.clone()));
     }
 
     /// A job that ran, or waited to be done again since `again_at`, has ended or failed.
     pub(crate) fn end(&mut self, job: &Job) {
+        self.failing.remove(&job.id);
         if !self.waiting.remove(&(job.again_at, job.id.clone())) {
             self.running = self.running.saturating_sub(1);
         }
@@ -90,6 +111,68 @@ impl Batch {
     /// Jobs that are not done.
     pub(crate) fn open(&self) -> usize {
         self.waiting.len() + self.running
+    }
+
+    /// Whether each job that it still waits for has failed before.
+    pub(super) fn awaits_only_failures(&self, jobs: &Jobs) -> bool {
+        self.open() == self.failing.len()
+            && self
+                .skipped
+                .iter()
+                .all(|id| failing_job(jobs, id).is_some())
+    }
+
+    /// Names a block that it cannot examine or rewrite, with the reason.
+    pub(crate) fn obstacle(&self, jobs: &Jobs) -> Option<String> {
+        let job = self
+            .failing
+            .iter()
+            .chain(&self.skipped)
+            .find_map(|id| failing_job(jobs, id));
+        match job {
+            _ if self.dry_run => None,
+            Some(job) => Some(format!("job {}, which fails: {}", job.id, job.why)),
+            None => self
+                .unreadable
+                .first()
+                .map(|block| format!("block {block}, whose meta cannot be read")),
+        }
+    }
+
+    /// Whether nothing is left but obstacles, and no job runs. The tenant's next redaction may then take over.
+    pub(crate) fn is_stalled(&self, jobs: &Jobs) -> bool {
+        self.is_complete
+            && self.running == 0
+            && self.awaits_only_failures(jobs)
+            && self.obstacle(jobs).is_some()
+    }
+
+    /// Takes over the failing jobs of another redaction. They keep their IDs, from which the IDs of their outputs follow.
+    pub(crate) fn inherit(&mut self, from: &mut Self, jobs: &mut Jobs) {
+        for id in std::mem::take(&mut from.failing) {
+            jobs.change(&id, |job| {
+                if let Task::Redaction {
+                    batch, redaction, ..
+                } = &mut job.task
+                {
+                    (*batch, redaction.criteria) =
+                        (Arc::clone(&self.id), Arc::clone(&self.criteria));
+                    self.inherited.push(redaction.block);
+                }
+                from.end(job);
+                self.wait(job);
+            });
+        }
+    }
+
+    /// Returns the blocks that are known to have none of its traces.
+    pub(crate) fn into_examined(mut self, jobs: &Jobs) -> HashSet<Uuid> {
+        for block in &self.inherited {
+            self.seen.remove(block);
+        }
+        self.seen
+            .retain(|block| jobs.holder(&self.tenant, block).is_none());
+        self.seen
     }
 
     /// What it waits for. `has_other_wait`: the last of them need not be named.

@@ -34,6 +34,12 @@ impl Batches {
         self.by_tenant.values().find(|batch| &*batch.id == id)
     }
 
+    /// Whether a redaction is here, or is being taken over by one that is.
+    pub(crate) fn is_running(&self, id: &str) -> bool {
+        let stalled = self.iter().filter_map(|batch| batch.predecessor.as_deref());
+        self.iter().chain(stalled).any(|batch| &*batch.id == id)
+    }
+
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Batch> {
         self.by_tenant.values()
     }
@@ -42,19 +48,29 @@ impl Batches {
         self.by_tenant.insert(Arc::clone(&batch.tenant), batch);
     }
 
-    pub(crate) fn remove(&mut self, tenant: &str) {
-        self.by_tenant.remove(tenant);
+    pub(crate) fn remove(&mut self, tenant: &str) -> Option<Batch> {
+        self.by_tenant.remove(tenant)
     }
 
-    /// Whether blocks of a tenant are being written without some traces: nobody else may touch them then.
-    pub(crate) fn applies_to(&self, tenant: &str) -> bool {
-        self.get(tenant).is_some_and(|batch| !batch.dry_run)
+    /// Returns the redactions that a block holds up, all of which are overdue.
+    pub(crate) fn obstacles<'a>(
+        &'a self,
+        jobs: &'a Jobs,
+    ) -> impl Iterator<Item = RedactionWait> + 'a {
+        self.iter().filter_map(|batch| {
+            Some(RedactionWait {
+                waiting_for: batch.obstacle(jobs)?,
+                tenant: batch.tenant.to_string(),
+                batch: batch.id.to_string(),
+                is_overdue: true,
+            })
+        })
     }
 
-    /// Whether a compaction that was begun may be tried again: a redaction waits for those that had blocks when it began.
-    pub(crate) fn lets_end(&self, job: &Job) -> bool {
-        let batch = self.get(&job.tenant);
-        batch.is_none_or(|batch| batch.dry_run || batch.skipped.contains(&job.id))
+    /// Whether a redaction waits for what became of a compaction.
+    pub(crate) fn awaits(&self, job: &Job) -> bool {
+        self.get(&job.tenant)
+            .is_some_and(|batch| batch.skipped.contains(&job.id))
     }
 
     /// The next job that may be done now. Redactions take turns.

@@ -1,9 +1,13 @@
-//! Blocks that were being compacted when a redaction began, and its end.
+//! Blocks that were being compacted when a redaction reached them, and its end.
+//!
+//! Compaction and retention go on meanwhile. Each block that is listed after the barrier has a job of the redaction, which holds it, or
+//! is an input of a compaction, whose output takes its place.
 
 use std::sync::Arc;
 
 use uuid::Uuid;
 use vivace_block::BlockMeta;
+use vivace_storage::TenantBlocks;
 
 use super::batch::{AWAITS_LOG, Batch};
 use super::{Batches, submit};
@@ -14,14 +18,13 @@ use crate::limits::FAILURES_WITHOUT_INPUT;
 impl Batches {
     /// Tenants whose redaction has something to look at, or is done.
     pub(crate) fn due(&self, jobs: &Jobs, now: i64) -> Vec<Arc<str>> {
-        let has_succeeded = |id: &str| {
+        let has_ended = |id: &str| {
             jobs.get(id)
-                .is_some_and(|job| job.stage == Stage::Succeeded)
+                .is_some_and(|job| job.stage == Stage::Succeeded || job.has_failed_to_read())
         };
         let due = self.by_tenant.values().filter(|batch| {
-            let rescan =
-                (batch.skipped.iter()).any(|id| batch.rescan_at <= now || has_succeeded(id));
-            let is_idle = batch.skipped.is_empty() && batch.open() == 0;
+            let rescan = (batch.skipped.iter()).any(|id| batch.rescan_at <= now || has_ended(id));
+            let is_idle = batch.awaits_only_failures(jobs);
             batch.is_durable
                 && (rescan || (is_idle && (!batch.is_complete || batch.quiet_until <= now)))
         });
@@ -33,7 +36,7 @@ impl Batches {
         &mut self,
         tenant: &str,
         jobs: &mut Jobs,
-        live: &[Arc<BlockMeta>],
+        (live, listed): (&[Arc<BlockMeta>], &TenantBlocks),
         is_in_blocks: bool,
         config: &Config,
         now: i64,
@@ -53,7 +56,7 @@ impl Batches {
                 // Since the end of the job, or since the beginning.
                 let since = job.map_or(0, |job| job.ended.max(batch.created));
                 let is_late = since.saturating_add(patience) <= now;
-                let blocks = match job.map(|job| successors(job, live)) {
+                let blocks = match job.map(|job| successors(job, jobs, live, listed)) {
                     Some(Became::Blocks(blocks)) => blocks,
                     Some(Became::Unlisted) if !is_late => {
                         batch.skipped.push(id);
@@ -89,15 +92,21 @@ impl Batches {
                 }
             }
         }
-        if !batch.skipped.is_empty() || batch.open() > 0 || batch.quiet_until == AWAITS_LOG {
+        if !batch.awaits_only_failures(jobs) || batch.quiet_until == AWAITS_LOG {
             return None;
+        }
+        if !batch.dry_run && batch.unreadable != listed.unreadable {
+            // A block that can be read again has yet to be examined.
+            batch.is_complete = false;
+            batch.unreadable.clone_from(&listed.unreadable);
         }
         // A worker reports a job when the new block is written. Until that is published, others still read the old one.
         let is_replaced = |meta: &Arc<BlockMeta>| {
             let holder = jobs.holder(tenant, &meta.block_id);
             holder.is_some_and(|job| matches!(job.task, Task::Redaction { .. }))
         };
-        let is_settled = batch.dry_run || !live.iter().any(is_replaced);
+        let is_settled =
+            batch.dry_run || (batch.obstacle(jobs).is_none() && !live.iter().any(is_replaced));
         if is_settled && !batch.dry_run && batch.quiet_until == 0 {
             let quiet = settings.maintenance_interval.as_std().saturating_mul(2);
             batch.quiet_until = now.saturating_add(nanos(quiet.max(config.list_age)));
@@ -134,7 +143,7 @@ enum Became {
     Unlisted,
 }
 
-fn successors(job: &Job, live: &[Arc<BlockMeta>]) -> Became {
+fn successors(job: &Job, jobs: &Jobs, live: &[Arc<BlockMeta>], listed: &TenantBlocks) -> Became {
     let Task::Compaction {
         inputs, outputs, ..
     } = &job.task
@@ -147,9 +156,19 @@ fn successors(job: &Job, live: &[Arc<BlockMeta>]) -> Became {
     };
     match job.stage {
         Stage::Succeeded => {
-            let listed = among(outputs);
-            match listed.len() == outputs.len() {
-                true => Became::Blocks(listed),
+            // An output may be in the next job already, or have expired.
+            let is_live = |block: &Uuid| {
+                jobs.holder(&job.tenant, block).is_some() || !among(&[*block]).is_empty()
+            };
+            let (left, gone): (Vec<Uuid>, Vec<Uuid>) = outputs.iter().copied().partition(is_live);
+            let is_marked = |block: &Uuid| {
+                listed
+                    .compacted
+                    .iter()
+                    .any(|one| one.meta.block_id == *block)
+            };
+            match gone.iter().all(is_marked) {
+                true => Became::Blocks(left),
                 // The output waits to be published.
                 false if !among(inputs).is_empty() => Became::Open,
                 false => Became::Unlisted,
@@ -158,7 +177,7 @@ fn successors(job: &Job, live: &[Arc<BlockMeta>]) -> Became {
         Stage::Failed => {
             let left = among(inputs);
             let lacks_input = left.len() < inputs.len() && job.failures >= FAILURES_WITHOUT_INPUT;
-            if !job.is_dead() && !lacks_input {
+            if !job.is_dead() && !lacks_input && !job.has_failed_to_read() {
                 // It is tried again, and then tells what has been done.
                 return Became::Open;
             }

@@ -202,7 +202,7 @@ fn retention_has_its_hour() {
         };
         assert_eq!((count("t"), count("u"), count("off")), (5, 5, 0));
         drop(worker);
-        // None while traces are removed.
+        // Also while traces are removed.
         scheduler.redact("t", ids(), false).await?;
         sleep(2 * HOUR).await;
         let mut kinds = Vec::new();
@@ -211,7 +211,14 @@ fn retention_has_its_hour() {
             kinds.extend(job.map(|job| (job.tenant, matches!(job.work, Work::Retention))));
         }
         kinds.sort();
-        assert_eq!(kinds, [("t".to_owned(), false), ("u".to_owned(), true)]);
+        assert_eq!(
+            kinds,
+            [
+                ("t".to_owned(), false),
+                ("t".to_owned(), true),
+                ("u".to_owned(), true)
+            ]
+        );
         Ok(())
     });
 }
@@ -640,7 +647,7 @@ fn a_redaction_stays_open_until_kafka_is_back() {
         let none = || Outcome::Redacted { traces_found: 0 };
         scheduler.update(&job.id, none()).await?;
         let is_hidden = || world.hidden.borrow().contains_key("t");
-        sleep(HOUR).await;
+        sleep(HOUR / 2).await;
         assert!(is_hidden());
         let late = world.add("t", HOUR, true);
         world.poll();
@@ -690,6 +697,103 @@ fn a_repeated_redaction_examines_only_new_blocks_and_waits_after_its_rewrite() {
         sleep(2 * MINUTE).await;
         assert_eq!(waiting_for(), None);
         assert!(world.hidden.borrow().is_empty());
+        Ok(())
+    });
+}
+
+#[test]
+fn a_redaction_follows_a_block_through_merges_that_begin_after_it() {
+    simulate(|world, scheduler| async move {
+        world.add("t", 9 * HOUR, false);
+        world.poll();
+        world.is_kafka_down.set(true);
+        scheduler.redact("t", ids(), false).await?;
+        let job = scheduler.next("w").await?.ok_or("a job")?;
+        scheduler
+            .update(&job.id, Outcome::Redacted { traces_found: 0 })
+            .await?;
+        let late = [1, 2].map(|minutes| world.add("t", 2 * HOUR + minutes * MINUTE, true));
+        world.poll();
+        sleep(20 * MINUTE).await;
+        let merge = scheduler.next("w").await?.ok_or("a merge")?;
+        world.is_kafka_down.set(false);
+        sleep(10 * MINUTE).await;
+        assert!(
+            scheduler.status().redactions[0]
+                .waiting_for
+                .contains(&merge.id)
+        );
+        world.remove("t", &late);
+        let output = world.add("t", 2 * HOUR + MINUTE, true);
+        world.poll();
+        scheduler
+            .update(
+                &merge.id,
+                Outcome::Compacted {
+                    outputs: vec![output],
+                },
+            )
+            .await?;
+        let job = scheduler.next("w").await?.ok_or("a job")?;
+        assert!(matches!(&job.work, Work::Redaction(one) if one.block == output));
+        Ok(())
+    });
+}
+
+#[test]
+fn the_next_redaction_takes_over_a_job_that_keeps_failing() {
+    simulate(|world, scheduler| async move {
+        world.add("t", 9 * HOUR, true);
+        world.poll();
+        let first = scheduler.redact("t", ids(), false).await?;
+        let job = scheduler.next("w").await?.ok_or("a job")?;
+        scheduler
+            .update(&job.id, Outcome::failed("archived".to_owned()))
+            .await?;
+        sleep(MINUTE).await;
+        let shown = || scheduler.status().redactions.remove(0);
+        assert!(shown().waiting_for.contains("archived"));
+
+        // One that starts nothing gives the job back.
+        world.matching.set(Some(0));
+        let query = Criteria::Query {
+            text: r#"{ span.user = "x" }"#.to_owned(),
+            window: None,
+        };
+        scheduler.count_and_redact("t", query, false).await?;
+        assert_eq!(shown().batch, first.batch);
+
+        let second = scheduler
+            .redact("t", Criteria::TraceIds(vec![[2; 16]]), false)
+            .await?;
+        assert_eq!(shown().batch, second.batch);
+        assert_eq!(scheduler.next("w").await?.ok_or("a job")?.id, job.id);
+        scheduler
+            .update(&job.id, Outcome::Redacted { traces_found: 0 })
+            .await?;
+        sleep(10 * MINUTE).await;
+        assert!(scheduler.status().redactions.is_empty());
+        Ok(())
+    });
+}
+
+#[test]
+fn all_tenants_that_are_due_get_their_retention_between_two_merges() {
+    simulate(|world, scheduler| async move {
+        for (tenant, minutes) in ["a", "b", "c"]
+            .into_iter()
+            .flat_map(|tenant| [(tenant, 1), (tenant, 2)])
+        {
+            world.add(tenant, 2 * HOUR + minutes * MINUTE, false);
+        }
+        world.poll();
+        sleep(2 * HOUR).await;
+        let mut are_retentions = Vec::new();
+        for worker in ["1", "2", "3", "4"] {
+            are_retentions
+                .push(scheduler.next(worker).await?.ok_or("a job")?.work == Work::Retention);
+        }
+        assert_eq!(are_retentions, [true, true, true, false]);
         Ok(())
     });
 }

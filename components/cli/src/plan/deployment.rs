@@ -191,7 +191,7 @@ impl Plan {
             kafka,
             ingest_log_gib: (mode == Mode::Monolithic).then_some(log_gib),
             rate_limit_bytes: bytes.max(usual.rate_limit_bytes),
-            max_traces_per_user: traces.max(usual.max_traces_per_user),
+            max_traces_per_user: traces.max(usual.max_traces_per_user.value),
         })
     }
 }

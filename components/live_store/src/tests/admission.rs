@@ -11,6 +11,7 @@ use vivace_shards::time::Instant;
 const NO_LIMITS: TraceLimits = TraceLimits {
     max_bytes_per_trace: 0,
     max_live_traces: 0,
+    is_live_limit_soft: false,
 };
 
 #[test]
@@ -19,6 +20,7 @@ fn a_trace_that_grows_too_large_is_cut_out_of_its_batch() {
         let limits = TraceLimits {
             max_bytes_per_trace: 1000,
             max_live_traces: 0,
+            is_live_limit_soft: false,
         };
         let (store, _) = store(Config::default(), limits);
         let now = Instant::now();
@@ -83,6 +85,7 @@ fn a_trace_at_its_limit_takes_one_root_within_the_reserve() {
         let limits = TraceLimits {
             max_bytes_per_trace: 1000,
             max_live_traces: 0,
+            is_live_limit_soft: false,
         };
         let (store, _) = store(Config::default(), limits);
         let now = Instant::now();
@@ -134,6 +137,7 @@ fn live_traces_are_counted_over_all_shards_and_end_by_themselves() {
         let limits = TraceLimits {
             max_bytes_per_trace: 0,
             max_live_traces: 2,
+            is_live_limit_soft: false,
         };
         let shared = SharedLiveState::new(1, "single-tenant");
         let (one, _) = store_with(Config::default(), limits, shared.clone());
@@ -244,4 +248,75 @@ fn every_name_is_there_from_the_first_scrape() {
     ] {
         assert!(text.lines().any(|l| l == line), "{line} in {text}");
     }
+}
+
+#[test]
+fn a_soft_limit_applies_only_when_memory_is_short_and_discards_nothing_that_can_be_retried() {
+    simulate(|| async {
+        let limits = TraceLimits {
+            max_live_traces: 2,
+            is_live_limit_soft: true,
+            ..NO_LIMITS
+        };
+        let config = Config {
+            max_index_bytes: 128 * 1000,
+            ..Config::default()
+        };
+        let ((own, _), (replica, _)) = (store(config.clone(), limits), store(config, limits));
+        let (now, trace) = (Instant::now(), |number| batch(&[(number, 1, 1)]));
+        for number in 0..1000 {
+            for admission in [
+                own.admit("t", &trace(number), now),
+                replica.admit_received("t", &trace(number), 1),
+            ] {
+                let Ok(Admission::Accept(ticket)) = admission else {
+                    panic!("{admission:?}")
+                };
+                ticket.stored();
+            }
+        }
+        assert!(
+            own.admit("t", &trace(1000), now)
+                .unwrap_err()
+                .is_retryable()
+        );
+        assert!(matches!(
+            replica.admit_received("t", &trace(1000), 1),
+            Ok(Admission::Filtered { .. })
+        ));
+        for (tenant, at) in [("small", now), ("t", now + Duration::from_secs(6))] {
+            assert!(matches!(
+                own.admit(tenant, &trace(1000), at),
+                Ok(Admission::Accept(_))
+            ));
+        }
+    });
+}
+
+#[test]
+fn spans_that_are_sent_again_do_not_count_toward_the_size_of_their_trace() {
+    simulate(|| async {
+        let (store, _) = store(
+            Config::default(),
+            TraceLimits {
+                max_bytes_per_trace: 45_000,
+                ..NO_LIMITS
+            },
+        );
+        let admit = |spans: &[u64]| {
+            let spans = Vec::from_iter(spans.iter().map(|span| (1, *span, 10_000)));
+            store.admit("t", &batch(&spans), Instant::now()).unwrap()
+        };
+        // It is not stored, so it has not counted.
+        drop(admit(&[5]));
+        for spans in [&[1, 2, 3][..], &[1, 2, 3], &[2], &[1, 3, 4], &[1, 2, 3, 4]] {
+            let Admission::Accept(ticket) = admit(spans) else {
+                panic!("{spans:?}")
+            };
+            ticket.stored();
+        }
+        assert!(
+            matches!(admit(&[5]), Admission::Filtered { truncated, .. } if truncated == [trace_id(1)])
+        );
+    });
 }

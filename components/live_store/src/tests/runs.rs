@@ -157,7 +157,7 @@ fn later_queries_read_only_the_records_that_they_need() {
             log.reads.take();
             let taken = snapshot(store, "a", ALL, &NothingStored).await.unwrap();
             let found = runs::gather(&taken.runs, &[trace_id(trace)]).await.unwrap();
-            assert!(memory::used_for(Kind::Query) < 20_000);
+            assert!(memory::used_for(&[Kind::Query]) < 20_000);
             (found.len(), log.reads.take())
         };
         assert_eq!(reads_for(7).await, (1, 300));
@@ -241,7 +241,7 @@ fn batches_give_way_to_what_is_remembered_of_spans() {
             batches > 0 && batches < max_live_bytes - (300 << 10),
             "{batches}"
         );
-        let used = memory::used_for(Kind::LiveData);
+        let used = memory::used_for(&[Kind::LiveData]);
         assert!(used <= max_live_bytes + 2 * max_index_bytes, "{used}");
     });
 }

@@ -23,6 +23,7 @@ use vivace_protocol::trace::Fragment;
 use vivace_querier::{
     Error, FoundMemory, JobAnswer, Querier, QueryOperation, RequestMetrics, RequestTimer, runs,
 };
+use vivace_redaction::Redactions;
 use vivace_shards::grpc::{Code, Status};
 use vivace_shards::mailbox::Reply;
 use vivace_shards::peer::Peers;
@@ -39,15 +40,23 @@ struct Inner {
     /// Jobs go to the shards in turn.
     next_shard: Cell<usize>,
     shortfalls: Arc<Shortfalls>,
+    redactions: Arc<Redactions>,
 }
 
 impl QueryService {
-    pub fn connect(&self, shards: Peers<Message>, querier: Querier, shortfalls: Arc<Shortfalls>) {
+    pub fn connect(
+        &self,
+        shards: Peers<Message>,
+        querier: Querier,
+        shortfalls: Arc<Shortfalls>,
+        redactions: Arc<Redactions>,
+    ) {
         *self.0.borrow_mut() = Some(Rc::new(Inner {
             shards,
             querier,
             next_shard: Cell::new(vivace_shards::shard_id()),
             shortfalls,
+            redactions,
         }));
     }
 
@@ -69,6 +78,19 @@ impl QueryService {
                 };
                 Status::new(code, error.to_string())
             })?;
+            let request = match request {
+                Request::KeepHidden { tenant, traces } => {
+                    let kept = inner.redactions.keep_received(tenant, traces).await;
+                    let kept = kept.map_err(|error| TraceSourceError::Busy(error.to_string()));
+                    return kept
+                        .and_then(|()| level())
+                        .map_err(|error| peer_status(&error));
+                }
+                Request::WithHidden { digest, request } => inner
+                    .with_hidden(*request, digest)
+                    .ok_or_else(|| Status::new(Code::NotFound, "unknown set of hidden traces"))?,
+                request => request,
+            };
             let timer = match &request {
                 // It is no query, and is not counted.
                 Request::Level => return level().map_err(|error| peer_status(&error)),
@@ -95,6 +117,15 @@ fn level() -> Result<Bytes, TraceSourceError> {
 }
 
 impl Inner {
+    /// Adds the hidden traces with this digest to a request's job. Returns None if this process lacks them.
+    fn with_hidden(&self, mut request: Request, digest: u128) -> Option<Request> {
+        let job = Arc::make_mut(request.job_mut()?);
+        job.apart.hidden = self
+            .redactions
+            .set_with_digest(&job.caller.tenant, digest)?;
+        Some(request)
+    }
+
     /// An answer that says so if the live store has left out spans of it, or has lagged behind any request meanwhile.
     async fn marked_answer(
         &self,
@@ -102,7 +133,11 @@ impl Inner {
         timer: &RequestTimer<'_>,
     ) -> Result<Bytes, TraceSourceError> {
         let (caller, live, trace) = match &request {
-            Request::Level | Request::Run { .. } | Request::Find { .. } => {
+            Request::Level
+            | Request::WithHidden { .. }
+            | Request::KeepHidden { .. }
+            | Request::Run { .. }
+            | Request::Find { .. } => {
                 return self.answer(request, timer).await;
             }
             Request::RunLive { job, live } | Request::RunLiveTraces { job, live, .. } => {
@@ -146,6 +181,11 @@ impl Inner {
     ) -> Result<Bytes, TraceSourceError> {
         Ok(match request {
             Request::Level => level()?,
+            Request::WithHidden { .. } | Request::KeepHidden { .. } => {
+                return Err(TraceSourceError::Failed(
+                    "internal error: nested request".into(),
+                ));
+            }
             Request::Run { job, source } => {
                 let message = |job, reply| Message::Query { job, source, reply };
                 self.run(job, message, timer).await?

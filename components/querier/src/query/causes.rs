@@ -8,7 +8,7 @@ use vivace_columns::{Bitmap, Chunk, Column, Looked};
 use vivace_engine::{Dedicated, Part, Plan, Scope, find, traces_of};
 use vivace_model::TraceId;
 use vivace_protocol::internal::{
-    CausesQuestion, Cost, JobOutput, Partial, TraceSelection, TraceSet,
+    CausesQuestion, Cost, ExcludedTraces, JobOutput, Partial, TraceSelection,
 };
 use vivace_shards::breathe;
 use vivace_traceql::parse;
@@ -85,7 +85,7 @@ impl CausesPlan {
 pub(super) struct Summarizing<'j> {
     plan: &'j CausesPlan,
     /// Traces that may have spans elsewhere.
-    apart: Option<&'j TraceSet>,
+    apart: Option<&'j ExcludedTraces>,
     recorder: Recorder,
     parts: Vec<Part>,
     /// Of `recorder` and `parts`, and of the reader of the current chunk.
@@ -114,7 +114,7 @@ async fn extents(chunk: &mut dyn Chunk) -> Result<Vec<Extent>, VisitError> {
 }
 
 impl<'j> Summarizing<'j> {
-    pub fn new(plan: &'j CausesPlan, apart: Option<&'j TraceSet>) -> Self {
+    pub fn new(plan: &'j CausesPlan, apart: Option<&'j ExcludedTraces>) -> Self {
         Self {
             plan,
             apart,

@@ -9,7 +9,7 @@ use vivace_block_reader::OpenBlock;
 use vivace_boxed::boxed;
 use vivace_columns::{in_both, plan_rows};
 use vivace_model::TraceId;
-use vivace_protocol::internal::{Cost, IdRange, TraceSet};
+use vivace_protocol::internal::{Cost, IdRange, Source, TraceSet};
 use vivace_shards::breathe;
 
 use super::prune::row_groups_of;
@@ -37,6 +37,42 @@ pub(super) fn all_chunks(open: &OpenBlock) -> Vec<Rows> {
         chunks.map(move |rows| (group, rows))
     };
     (0..open.row_groups().len()).flat_map(of_group).collect()
+}
+
+/// Reads the trace IDs of a block in the order of its rows.
+pub struct TraceIdReader {
+    querier: Querier,
+    tenant: Arc<str>,
+    meta: Arc<BlockMeta>,
+    open: Arc<OpenBlock>,
+    chunks: std::vec::IntoIter<Rows>,
+    row_group: usize,
+}
+
+impl TraceIdReader {
+    /// Returns the next IDs, all of one row group, or None at the end.
+    #[boxed]
+    pub async fn next_chunk(&mut self) -> Result<Option<Vec<TraceId>>, Error> {
+        let Some(rows) = self.chunks.next() else {
+            return Ok(None);
+        };
+        self.row_group = rows.0;
+        let cost = &mut Cost::default();
+        self.querier
+            .ids_of_rows(&self.tenant, &self.meta, &self.open, rows, cost)
+            .await
+            .map(Some)
+    }
+
+    /// Returns the source of a job on a range of the last chunk's traces.
+    pub fn slice(&self, range: IdRange) -> Source {
+        Source::Slice {
+            meta: Arc::clone(&self.meta),
+            part: self.row_group as u32,
+            parts: self.open.row_groups().len() as u32,
+            ranges: [range].into(),
+        }
+    }
 }
 
 impl Querier {
@@ -84,12 +120,32 @@ impl Querier {
                 return Ok(found);
             }
         }
-        let ids = self.block_ids(&tenant, meta, &mut Cost::default()).await?;
-        for some in ids.chunks(IDS_PER_BREATH) {
-            found.extend(some.iter().filter(|id| traces.contains(*id)));
-            breathe().await;
+        let mut reader = self.read_ids(&tenant, meta).await?;
+        while let Some(ids) = reader.next_chunk().await? {
+            for some in ids.chunks(IDS_PER_BREATH) {
+                found.extend(some.iter().filter(|id| traces.contains(*id)));
+                breathe().await;
+            }
         }
         Ok(found)
+    }
+
+    /// Opens a block to read all of its trace IDs, without holding them at once.
+    #[boxed]
+    pub async fn read_ids(
+        &self,
+        tenant: &Arc<str>,
+        meta: &Arc<BlockMeta>,
+    ) -> Result<TraceIdReader, Error> {
+        let open = self.opened(tenant, meta, &mut Cost::default()).await?;
+        Ok(TraceIdReader {
+            querier: self.clone(),
+            tenant: Arc::clone(tenant),
+            meta: Arc::clone(meta),
+            chunks: all_chunks(&open).into_iter(),
+            row_group: 0,
+            open,
+        })
     }
 
     /// Those of some traces that a block has; both ascending. Only the pages that can have one are read, and those between near ones.

@@ -7,7 +7,7 @@ use vivace_engine::{
     Compiler, Dedicated, Filter, Keep, MatchedFilters, Part, Plan, Scope, find, select,
 };
 use vivace_model::TraceId;
-use vivace_protocol::internal::{Cost, JobOutput, MetricsQuestion, Partial, TraceSet};
+use vivace_protocol::internal::{Cost, ExcludedTraces, JobOutput, MetricsQuestion, Partial};
 use vivace_query_metrics::{CompareError, MetricsLeaf, MetricsPlan, Partials, Sampler, Sampling};
 use vivace_traceql::parse;
 
@@ -120,7 +120,7 @@ async fn load_members(chunk: &mut dyn Chunk, columns: &[Column]) -> Result<(), L
 pub(super) struct Counting<'j> {
     plan: &'j CountPlan,
     /// Traces that may have spans elsewhere.
-    apart: Option<&'j TraceSet>,
+    apart: Option<&'j ExcludedTraces>,
     partials: Partials,
     parts: Vec<Part>,
     sampler: Option<Sampler>,
@@ -132,7 +132,7 @@ pub(super) struct Counting<'j> {
 
 impl<'j> Counting<'j> {
     /// Only parts of the data are sampled. Whole traces are few, and all are taken.
-    pub fn new(plan: &'j CountPlan, apart: Option<&'j TraceSet>, is_part: bool) -> Self {
+    pub fn new(plan: &'j CountPlan, apart: Option<&'j ExcludedTraces>, is_part: bool) -> Self {
         let sampling = plan.metrics.sampling();
         Self {
             plan,

@@ -38,6 +38,7 @@ mod walk;
 
 pub(crate) use derived::Derived;
 pub use gather::matching_spans;
+pub use ids::TraceIdReader;
 pub use live::run_live_job;
 pub use overlap::Overlap;
 pub(crate) use overlap::union;

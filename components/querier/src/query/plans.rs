@@ -68,7 +68,7 @@ impl Querier {
 #[cfg(test)]
 mod tests {
     use vivace_engine::AnswerOptions;
-    use vivace_protocol::internal::{Caller, SearchQuestion, TraceSet};
+    use vivace_protocol::internal::{Caller, SearchQuestion};
 
     use super::*;
 
@@ -84,7 +84,7 @@ mod tests {
                 },
             }),
             dedicated: Arc::default(),
-            apart: TraceSet::default(),
+            apart: Default::default(),
         })
     }
 

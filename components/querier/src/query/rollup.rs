@@ -18,6 +18,7 @@ use super::view::TenantView;
 use crate::Error;
 use crate::FoundMemory;
 use crate::JobAnswer;
+use crate::limits::INDEXED_TRACES;
 use crate::lookup::Querier;
 use crate::sidecar::Sidecar;
 
@@ -244,15 +245,19 @@ impl Querier {
         if job.apart.is_empty() {
             return true;
         }
-        let mut memory = FoundMemory::default();
-        if memory
-            .grows(job.apart.len() * size_of::<TraceId>())
-            .is_err()
+        let count = job.apart.split.len() + job.apart.hidden.len();
+        // The block's own IDs then cost less than its bloom filter.
+        if job.apart.split.is_empty()
+            && count > INDEXED_TRACES.max(meta.total_objects as usize / 16)
         {
+            let found = self.traces_among(meta, &job.apart.hidden).await;
+            return found.is_ok_and(|found| found.is_empty());
+        }
+        let mut memory = FoundMemory::default();
+        if memory.grows(count * size_of::<TraceId>()).is_err() {
             return false;
         }
-        let mut hidden: Vec<_> = job.apart.iter().copied().collect();
-        hidden.sort_unstable();
+        let hidden = job.apart.sorted();
         let view = TenantView {
             tenant: Arc::clone(&job.caller.tenant),
             live: Arc::default(),

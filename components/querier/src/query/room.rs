@@ -27,7 +27,7 @@ use crate::limits::{
 /// Chunks that may be open while a job runs for the second time, and for the third.
 const OPEN_DURING_RERUN: [usize; 2] = [4, 1];
 
-/// A further chunk must leave one in so many bytes of the budget, up to `HEADROOM_BYTES`, for what grows without waiting: open chunks,
+/// What a chunk takes in advance must leave one in so many bytes of the budget, up to `HEADROOM_BYTES`, for what grows without waiting: open chunks,
 /// and the results of jobs.
 const HEADROOM_SHARE: u64 = 16;
 const HEADROOM_BYTES: u64 = 64 << 20;
@@ -82,6 +82,8 @@ impl State {
 pub(crate) struct Gate {
     chunks: Arc<OpenChunks>,
     decoders: Rc<Decoders>,
+    /// Chunks take no memory in advance: an estimate that is too high would leave none of a reservation for the results.
+    is_reserved: bool,
 }
 
 /// A chunk's memory. Given back when this is dropped, which lets the next one in.
@@ -98,8 +100,17 @@ pub(crate) struct ChunkRoom {
 
 impl Gate {
     pub(crate) fn new(chunks: Arc<OpenChunks>) -> Self {
-        let decoders = Rc::default();
-        Self { chunks, decoders }
+        Self {
+            chunks,
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn for_reserved_jobs() -> Self {
+        Self {
+            is_reserved: true,
+            ..Self::default()
+        }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -174,8 +185,8 @@ pub(crate) fn lacks_room(error: &Error) -> bool {
 async fn memory_returns(waiting_since: Instant) -> bool {
     let (little, before, began) = (memory::limit() / IDLE_SHARE, memory::used(), Instant::now());
     while waiting_since.elapsed() < BACKGROUND_PATIENCE
-        && (memory::used_for(Kind::Background) > little
-            || (memory::used_for(Kind::LiveData) > little && began.elapsed() < LIVE_PATIENCE))
+        && (memory::used_for(&[Kind::Build, Kind::Job, Kind::Background]) > little
+            || (memory::used_for(&[Kind::LiveData]) > little && began.elapsed() < LIVE_PATIENCE))
     {
         sleep(WAIT_STEP).await;
         if memory::used() + little / 2 <= before {
@@ -187,7 +198,7 @@ async fn memory_returns(waiting_since: Instant) -> bool {
 
 /// A job that has failed for lack of memory has given its own back. If next to nothing is in use now, no retry will find more.
 fn too_large_if_idle(error: Error) -> Error {
-    let used = memory::used().saturating_sub(memory::used_for(Kind::Cache));
+    let used = memory::used().saturating_sub(memory::used_for(&[Kind::Cache]));
     match used <= memory::limit() / IDLE_SHARE {
         true => Error::TooLarge {
             why: never_fits(&error.to_string()),
@@ -229,11 +240,13 @@ impl Turn<'_> {
         let first = state.waiting.front().map(|(number, _)| *number);
         if (first.is_none() || first == self.number) && !state.is_full() {
             let wanted = spans.saturating_mul(state.bytes_per_span());
-            let headroom = match state.open {
-                0 => 0,
-                _ => (memory::limit() / HEADROOM_SHARE).min(HEADROOM_BYTES),
+            let headroom = (memory::limit() / HEADROOM_SHARE).min(HEADROOM_BYTES);
+            let bytes = if self.gate.is_reserved {
+                0
+            } else {
+                wanted.saturating_add(headroom)
             };
-            let taken = match try_charge(wanted.saturating_add(headroom), Kind::Query) {
+            let taken = match try_charge(bytes, Kind::Query) {
                 Err(_) if state.open == 0 => Ok(charge(0, Kind::Query)),
                 other => other,
             };

@@ -9,7 +9,7 @@ use vivace_engine::{
     AnswerOptions, Dedicated, Order, Part, Plan, Scope, SortPosition, TraceResult, answer, find,
 };
 use vivace_model::TraceId;
-use vivace_protocol::internal::{Cost, JobOutput, Partial, SearchQuestion, TraceSet};
+use vivace_protocol::internal::{Cost, ExcludedTraces, JobOutput, Partial, SearchQuestion};
 use vivace_traceql::{BinaryOp, Element, Expr, Query, SpansetExpr, Static, UnaryOp, parse};
 
 use super::masked::{InPlace, Shortcut};
@@ -87,7 +87,7 @@ pub(super) fn pipeline_plan(query: &Query, dedicated: &Dedicated) -> Result<Plan
 pub(super) struct Search<'j> {
     plan: &'j SearchPlan,
     /// Traces that may have spans elsewhere.
-    apart: Option<&'j TraceSet>,
+    apart: Option<&'j ExcludedTraces>,
     traces: Vec<TraceResult>,
     /// Positions in `traces`.
     ids: HashMap<TraceId, usize>,
@@ -98,7 +98,7 @@ pub(super) struct Search<'j> {
 }
 
 impl<'j> Search<'j> {
-    pub fn new(plan: &'j SearchPlan, apart: Option<&'j TraceSet>) -> Self {
+    pub fn new(plan: &'j SearchPlan, apart: Option<&'j ExcludedTraces>) -> Self {
         Self {
             plan,
             apart,

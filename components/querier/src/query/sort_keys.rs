@@ -8,7 +8,7 @@ use vivace_block::BlockMeta;
 use vivace_columns::{Bitmap, Chunk, Column};
 use vivace_engine::{AnswerOptions, Dedicated, Order, Part, Scope, SortPosition, find, traces_of};
 use vivace_model::TraceId;
-use vivace_protocol::internal::{Cost, JobOutput, Partial, QueryJob, TraceSet};
+use vivace_protocol::internal::{Cost, ExcludedTraces, JobOutput, Partial, QueryJob};
 use vivace_shards::breathe;
 use vivace_traceql::Intrinsic;
 
@@ -254,7 +254,7 @@ impl Visitor for TimeIndex<'_> {
 struct Scan<'j> {
     plan: &'j SearchPlan,
     /// Traces that may have spans elsewhere.
-    apart: Option<&'j TraceSet>,
+    apart: Option<&'j ExcludedTraces>,
     top: Top,
     parts: Vec<Part>,
     /// Of `parts`.

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use vivace_columns::{Bitmap, Chunk, Column, Level, Looked};
 use vivace_engine::{Filter, FoundTags, MatchedFilters, Part, tag_filters, tag_names, tag_values};
 use vivace_protocol::internal::{
-    Cost, JobOutput, Partial, QueryJob, Source, TagsQuestion, TraceSet, WantedTags,
+    Cost, ExcludedTraces, JobOutput, Partial, QueryJob, Source, TagsQuestion, WantedTags,
 };
 use vivace_traceql::{Condition, TagFilter, tag_filter};
 
@@ -113,7 +113,7 @@ impl TagsPlan {
 pub(super) struct Tags<'j> {
     plan: &'j TagsPlan,
     /// Traces that may have spans elsewhere.
-    apart: Option<&'j TraceSet>,
+    apart: Option<&'j ExcludedTraces>,
     found: FoundTags,
     /// How many values there are without the filters, if that is known.
     distinct: Option<usize>,
@@ -123,7 +123,7 @@ pub(super) struct Tags<'j> {
 }
 
 impl<'j> Tags<'j> {
-    pub fn new(plan: &'j TagsPlan, apart: Option<&'j TraceSet>) -> Self {
+    pub fn new(plan: &'j TagsPlan, apart: Option<&'j ExcludedTraces>) -> Self {
         Self {
             plan,
             apart,
@@ -260,7 +260,7 @@ impl Tags<'_> {
         if let Some(all) = self.apart {
             chunk.load_trace_ids().await.map_err(VisitError::load)?;
             let ids = chunk.trace_ids().unwrap_or_default();
-            let apart = (0..).zip(ids).filter(|(_, id)| all.contains(*id));
+            let apart = (0..).zip(ids).filter(|(_, id)| all.contains(id));
             apart.for_each(|(trace, _)| parts.insert(trace));
         }
         Ok(parts)

@@ -63,7 +63,7 @@ impl Default for Collector {
     fn default() -> Self {
         Self {
             builder: RefCell::default(),
-            memory: RefCell::new(charge(0, Kind::Query)),
+            memory: RefCell::new(charge(0, Kind::Lookup)),
             mask: None,
             outlines: None,
         }
@@ -206,7 +206,7 @@ impl Querier {
             return Ok(true);
         };
         let room = Rc::new(RowMemory {
-            charge: RefCell::new(charge(0, Kind::Query)),
+            charge: RefCell::new(charge(0, Kind::Lookup)),
             refused: Cell::new(None),
         });
         let failed = |error| (self.block_error(meta, error)).with_refusal(room.refused.get());

@@ -44,7 +44,7 @@ impl Picker {
             keys,
             max_bytes,
             fragments: Vec::new(),
-            memory: charge(0, Kind::Query),
+            memory: charge(0, Kind::Lookup),
         }
     }
 
@@ -135,7 +135,7 @@ impl Querier {
     ) -> Result<(Option<Fragment>, Charge), Error> {
         let (ranges, memory) = (
             self.rows(tenant, meta),
-            RefCell::new(charge(0, Kind::Query)),
+            RefCell::new(charge(0, Kind::Lookup)),
         );
         let pick = Pick {
             is_wanted,
@@ -150,7 +150,7 @@ impl Querier {
         };
         let found = found.await;
         let found = self.judged(meta, found).await?;
-        let mut memory = memory.replace(charge(0, Kind::Query));
+        let mut memory = memory.replace(charge(0, Kind::Lookup));
         resize(
             &mut memory,
             found.as_ref().map_or(0, |batch| batch.as_bytes().len()),

@@ -48,11 +48,11 @@ async fn answer(
         caller: Caller::unrestricted(TENANT),
         question: question.clone(),
         dedicated: Arc::default(),
-        apart: TraceSet::default(),
+        apart: Default::default(),
     };
     let plan = querier.plan(&Arc::new(job.clone()))?;
     if plan.needs_whole_traces() {
-        job.apart = querier
+        job.apart.split = querier
             .overlap(view, &[], &mut Cost::default())
             .await?
             .traces;

@@ -71,7 +71,7 @@ async fn search(
             },
         }),
         dedicated: Arc::default(),
-        apart: TraceSet::default(),
+        apart: Default::default(),
     });
     let source = Source::Block {
         meta: Arc::clone(meta),

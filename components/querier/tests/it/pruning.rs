@@ -213,11 +213,11 @@ async fn ask(querier: &Querier, store: &Store, question: Question) -> Result<Out
         caller: Caller::unrestricted(TENANT),
         question,
         dedicated: Arc::default(),
-        apart: TraceSet::default(),
+        apart: Default::default(),
     };
     let plan = querier.plan(&Arc::new(job.clone()))?;
     if plan.needs_whole_traces() {
-        job.apart = querier
+        job.apart.split = querier
             .overlap(&view, &[], &mut Cost::default())
             .await?
             .traces;

@@ -186,7 +186,7 @@ fn redacted_traces_are_in_no_search_and_no_lookup() {
         let ids = Criteria::TraceIds(ids.chain([[0xee; 16]]).collect());
         assert_eq!(count(ids).await?, all.len());
         world.redact(RunningRedaction {
-            traces,
+            traces: traces.into(),
             ..RunningRedaction::default()
         });
         assert_eq!(

@@ -21,6 +21,7 @@ use vivace_redaction::{Redactions, RunningRedaction};
 use vivace_shards::memory::{Charge, Kind, charge};
 use vivace_truncation::TruncatedTraces;
 
+use crate::cluster::PeerRequest;
 use crate::live::LiveSource;
 use crate::queries::{BlockReaders, ShardQueries};
 use crate::timeout::JobTimeout;
@@ -154,7 +155,7 @@ impl Collected {
         Self {
             stored: Vec::new(),
             unsampled: Vec::new(),
-            memory: charge(0, Kind::Query),
+            memory: charge(0, Kind::Lookup),
         }
     }
 }
@@ -275,11 +276,11 @@ impl TraceSource for Traces {
             };
             let found = match &self.queries.workers().blocks {
                 BlockReaders::Queriers(queriers) => {
-                    let request = wire::encode_request(&Request::Find {
+                    let request = PeerRequest::new(&Request::Find {
                         caller: caller.clone(),
                         lookup: lookup.clone(),
                     })?;
-                    match self.timeout.bound(queriers.ask((request, 0))).await {
+                    match self.timeout.bound(queriers.ask(&request)).await {
                         Ok((answer, gaps)) => {
                             let found = wire::decode_gathered(&answer)?;
                             sink.take(Origin::Stored, fragments(found.batches, lookup.trace_id))

@@ -24,7 +24,7 @@ impl Held {
     pub fn new() -> Self {
         Self {
             pieces: Vec::new(),
-            memory: charge(0, Kind::Query),
+            memory: charge(0, Kind::Lookup),
         }
     }
 

@@ -50,7 +50,7 @@ pub async fn select(
     let all = spans.len();
     let (mut summaries, mut reasons) = (HashMap::new(), Vec::new());
     let scratch = |spans: usize, each: u64| {
-        try_charge(spans as u64 * each, Kind::Query).map_err(no_memory_for_trace)
+        try_charge(spans as u64 * each, Kind::Lookup).map_err(no_memory_for_trace)
     };
     if let Some(filter) = filter {
         let _memory = scratch(all, FILTER_BYTES_PER_SPAN)?;

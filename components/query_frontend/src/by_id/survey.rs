@@ -49,7 +49,7 @@ impl<'a> Survey<'a> {
                 source,
                 looks,
                 all: Vec::new(),
-                memory: charge(0, Kind::Query),
+                memory: charge(0, Kind::Lookup),
             },
             inspected_bytes: 0,
             pending_bytes: 0,

@@ -22,7 +22,7 @@ impl Json {
     pub fn new() -> Self {
         Self {
             text: Vec::new(),
-            charge: charge(0, Kind::Query),
+            charge: charge(0, Kind::Lookup),
         }
     }
 

@@ -139,7 +139,7 @@ impl Api {
         params.external &= asks_external;
         let found = self.find(callers, &params, true).await?;
         let bytes = found.answer_bytes.saturating_mul(ANSWER_FACTOR);
-        let charge = try_charge(bytes, Kind::Query).map_err(no_memory)?;
+        let charge = try_charge(bytes, Kind::Lookup).map_err(no_memory)?;
         let mut missing = Missing::default();
         missing.gaps = found.gaps;
         if let Some(why) = found.external_failure {

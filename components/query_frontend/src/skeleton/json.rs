@@ -29,7 +29,7 @@ impl Default for Json {
     fn default() -> Self {
         Self {
             bytes: Vec::new(),
-            memory: charge(0, Kind::Query),
+            memory: charge(0, Kind::Lookup),
         }
     }
 }

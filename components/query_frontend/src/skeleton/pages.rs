@@ -36,7 +36,7 @@ pub(super) async fn children(
             folded: &[],
         };
         let children = skeleton.page(all, None, 0, breathe).await.total;
-        let _memory = try_charge((children * GROUP_BYTES_PER_CHILD) as u64, Kind::Query)?;
+        let _memory = try_charge((children * GROUP_BYTES_PER_CHILD) as u64, Kind::Lookup)?;
         for group in skeleton.groups(parents, params.fold, breathe).await {
             let before = json.len();
             write_group(json, skeleton, &group);

@@ -93,7 +93,7 @@ impl WholeSpans {
             return Ok(());
         };
         self.memory
-            .push(try_charge(picked.memory.bytes(), Kind::Query)?);
+            .push(try_charge(picked.memory.bytes(), Kind::Lookup)?);
         let mut redactor = Redactor::new(restriction)?;
         let visible = redactor.visible(picked.fragments).await?;
         self.hold(&visible, keys, false).await;

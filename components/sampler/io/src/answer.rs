@@ -251,7 +251,7 @@ async fn matching(
         caller: Caller::unrestricted(tenant),
         question: internal::Question::Search(question),
         dedicated: Arc::new(context.deps.limits.dedicated(tenant)),
-        apart: TraceSet::default(),
+        apart: Default::default(),
     });
     let (recent, floor) = (&partition.recent, partition.sampler.borrow().floor());
     let offsets = recent.offsets_of(tenant, floor..recent.end()).await;
@@ -284,7 +284,7 @@ async fn forget(
     let redactions = &context.shared.redactions;
     let Some(redaction) = redactions
         .of(tenant)?
-        .filter(|redaction| redaction.batch == batch)
+        .filter(|redaction| redaction.includes(&batch))
     else {
         return Ok(false);
     };
@@ -293,7 +293,7 @@ async fn forget(
         Some(wanted) => wanted,
         None => {
             let (recent, mut wanted) = (&partition.recent, 0);
-            for id in &redaction.traces {
+            for id in redaction.traces.iter() {
                 let offsets = recent.store.offsets_of(tenant, recent.partition, *id);
                 wanted = offsets
                     .into_iter()
@@ -304,7 +304,7 @@ async fn forget(
             // What is forgotten in memory only may have some, too.
             wanted = wanted.max(partition.sampler.borrow().floor());
             let (pending, mut floors) = (redactions.all(), partition.wanted_floors.borrow_mut());
-            floors.retain(|batch, _| pending.values().any(|one| one.batch == *batch));
+            floors.retain(|batch, _| pending.values().any(|one| one.includes(batch)));
             floors.insert(batch, wanted);
             wanted
         }

@@ -154,6 +154,7 @@ impl RecentStore {
         let limits = move |tenant: &str| TraceLimits {
             max_bytes_per_trace: limits.of(tenant).max_bytes_per_trace,
             max_live_traces: 0,
+            is_live_limit_soft: false,
         };
         let store = Store::new(
             config,

@@ -1,6 +1,8 @@
 //! Traces that are being removed. From the moment on that a redaction is acknowledged no answer has them, and no new block.
 
 mod barrier;
+mod queue;
+mod received;
 mod refresh;
 #[cfg(test)]
 mod refresh_tests;
@@ -16,22 +18,25 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use vivace_block::Commits;
 use vivace_model::{SpanBatch, SpanBatchBuilder, TraceId};
-use vivace_protocol::internal::TraceSet;
+use vivace_protocol::internal::HiddenSet;
 use vivace_shards::time::{Instant, unix_nanos};
 
 pub use self::barrier::Barrier;
+pub use self::queue::{EarlierRedaction, RedactionStage};
 pub use self::stored::change;
 
-/// A redaction under way.
+/// A tenant's last redaction, with those before it that are still pending.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RunningRedaction {
     pub batch: String,
-    /// Empty once they are in no block: what is left of them is in files of the ingest log, which are overwritten.
-    pub traces: TraceSet,
+    /// Those of the earlier redactions too. Empty once they are in no block: what is left of them is in files of the ingest log, which are overwritten.
+    pub traces: HiddenSet,
     /// The last one that the scheduler has taken. Block builders cut their sections for it.
     pub barrier: Barrier,
     /// When the blocks of everything below the barrier were found to have none of the traces, in Unix nanoseconds. 0: not yet.
     pub verified_at: u64,
+    /// Oldest first.
+    pub earlier: Vec<EarlierRedaction>,
 }
 
 /// By tenant.
@@ -52,6 +57,18 @@ pub struct Released {
 pub struct Document {
     pub pending: ByTenant,
     pub released: Released,
+}
+
+impl Document {
+    /// Drops what only the scheduler needs: which redaction each ID belongs to.
+    fn for_queries(mut self) -> Self {
+        let earlier = self
+            .pending
+            .values_mut()
+            .flat_map(|entry| &mut Arc::make_mut(entry).earlier);
+        earlier.for_each(|one| one.traces = Arc::default());
+        self
+    }
 }
 
 impl From<ByTenant> for Document {
@@ -84,6 +101,7 @@ struct State {
     observer: Option<Observer>,
     /// The object could not be parsed when it was read last.
     is_damaged: bool,
+    received: Vec<received::ReceivedSet>,
 }
 
 #[derive(Debug)]
@@ -135,26 +153,39 @@ impl Redactions {
     /// Whether a redaction waits for the commit of a section, which has all that it waits for in that partition.
     pub fn awaits(&self, partition: u32, section: Range<u64>) -> bool {
         let ends = section.start + 1..=section.end;
-        let awaits = |one: &Arc<RunningRedaction>| ends.contains(&one.barrier.end(partition));
+        let awaits = |one: &Arc<RunningRedaction>| {
+            one.stages()
+                .any(|stage| ends.contains(&stage.barrier.end(partition)))
+        };
         self.last(|document| document.pending.values().any(awaits))
     }
 
     /// What this process has read or written itself. Where others may begin redactions too, it is valid no longer than the last reading.
     pub fn replace(&self, document: impl Into<Document>) {
+        let document = document.into().for_queries();
         let mut state = self.state();
         let until = state.known.as_ref().and_then(|known| known.until);
-        state.set(document.into(), until);
+        state.set(document, until);
     }
 
-    /// Has `observer` called with every new copy, under the lock. Whoever polls instead can miss a short redaction.
+    /// Has `observer` called with the present copy and every changed one, under the lock. Whoever polls instead can miss a short redaction.
     pub fn observe(&self, observer: impl Fn(&ByTenant) + Send + 'static) {
-        self.state().observer = Some(Box::new(observer));
+        let mut state = self.state();
+        if let Some(known) = &state.known {
+            observer(&known.document.pending);
+        }
+        state.observer = Some(Box::new(observer));
     }
 }
 
 impl State {
     fn set(&mut self, document: Document, until: Option<Instant>) {
-        if let Some(observer) = &self.observer {
+        if let Some(observer) = &self.observer
+            && self
+                .known
+                .as_ref()
+                .is_none_or(|known| known.document != document)
+        {
             observer(&document.pending);
         }
         self.known = Some(Known { document, until });
@@ -163,7 +194,7 @@ impl State {
 
 impl Released {
     /// Adds a redaction that is verified.
-    pub fn add(&mut self, redaction: &RunningRedaction) {
+    pub fn add(&mut self, redaction: RedactionStage<'_>) {
         self.barrier = redaction.barrier.clone().at_least(&self.barrier);
         self.verified_at = self.verified_at.max(redaction.verified_at);
     }
@@ -254,12 +285,12 @@ mod tests {
             redaction.removed_from(&batch).unwrap().as_bytes(),
             batch.as_bytes()
         );
-        redaction.traces.extend([ids[0], ids[3]]);
+        redaction.traces = HiddenSet::from_iter([ids[0], ids[3]]);
         let left = redaction.removed_from(&batch).unwrap();
         let left: Vec<TraceId> = left.view().trace_runs().map(|(id, _)| id).collect();
         let expected = ids.iter().filter(|id| !redaction.traces.contains(*id));
         assert_eq!(left, expected.copied().collect::<Vec<_>>());
-        redaction.traces.extend(ids);
+        redaction.traces = HiddenSet::from_iter(ids);
         assert!(redaction.removed_from(&batch).is_none());
     }
 }

@@ -6,10 +6,10 @@ use std::time::Duration;
 use vivace_boxed::boxed;
 use vivace_shards::time::{Instant, sleep};
 use vivace_shards::{BoxError, Class, SharedThrottle, Task, spawn};
-use vivace_storage::{Blocklist, Storage};
+use vivace_storage::{Blocklist, ConditionalGet, ObjectVersion, Storage};
 
 use crate::stored::{self, Damaged};
-use crate::{NotRead, READ_EVERY, Redactions, VALID_FOR, age};
+use crate::{Document, NotRead, READ_EVERY, Redactions, VALID_FOR, age};
 
 /// Between two attempts of the first load.
 const RETRY: Duration = Duration::from_secs(1);
@@ -21,6 +21,9 @@ struct Loader {
     others_redact: bool,
     /// That of the released redactions, when they were read last.
     verified_at: u64,
+    /// The object as it was read last, if it was intact.
+    document: Document,
+    version: Option<ObjectVersion>,
 }
 
 impl Redactions {
@@ -39,6 +42,8 @@ impl Redactions {
             blocklist,
             others_redact,
             verified_at: 0,
+            document: Document::default(),
+            version: None,
         };
         let failures = SharedThrottle::per_minute(1);
         while let Err(error) = loader.reload().await {
@@ -65,16 +70,21 @@ impl Redactions {
 impl Loader {
     async fn reload(&mut self) -> Result<(), BoxError> {
         let began = Instant::now();
-        let document = match stored::read(&self.storage).await? {
-            Ok(document) => document,
-            Err(Damaged { why }) => {
+        match stored::poll(&self.storage, self.version.as_ref()).await? {
+            ConditionalGet::Unchanged => {}
+            ConditionalGet::Absent => (self.document, self.version) = Default::default(),
+            ConditionalGet::Changed(Ok(document), version) => {
+                (self.document, self.version) = (document, Some(version))
+            }
+            ConditionalGet::Changed(Err(Damaged { why }), _) => {
                 if !std::mem::replace(&mut self.redactions.state().is_damaged, true) {
                     // Documented line: it keeps its older keys.
                     tracing::error!(error = why, why, "{}", NotRead::Damaged);
                 }
                 return Ok(());
             }
-        };
+        }
+        let document = self.document.clone();
         // First: a list from before a redaction has blocks with the traces that this copy no longer hides.
         let verified_at = document.released.verified_at;
         if std::mem::replace(&mut self.verified_at, verified_at) != verified_at {

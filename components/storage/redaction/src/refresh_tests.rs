@@ -35,8 +35,10 @@ async fn redact(storage: &Storage, tenant: &str) -> Result<Document, BoxError> {
         traces: [TraceId([1; 16])].into_iter().collect(),
         ..RunningRedaction::default()
     });
-    let add = |all: &mut Document| drop(all.pending.insert(tenant.into(), Arc::clone(&redaction)));
-    change(storage, None, &add).await
+    let tenant = tenant.to_owned();
+    let add =
+        move |all: &mut Document| drop(all.pending.insert(tenant.clone(), Arc::clone(&redaction)));
+    change(storage, None, Arc::new(add)).await
 }
 
 fn refuse_reads(store: &SimStore) {
@@ -91,7 +93,7 @@ fn concurrent_changes_are_all_kept() {
     simulate(|storage, _| async move {
         let tenants = ["a", "b", "c", "d"];
         try_join_all(tenants.map(|tenant| redact(&storage, tenant))).await?;
-        let all = change(&storage, None, &|_| {}).await?;
+        let all = change(&storage, None, Arc::new(|_| {})).await?;
         assert_eq!(all.pending.keys().collect::<Vec<_>>(), tenants);
         Ok(())
     });
@@ -116,10 +118,13 @@ fn a_damaged_object_fails_queries_until_it_is_restored() {
         assert!(refused.to_string().contains(KEY), "{refused}");
 
         for _ in ["damaged", "deleted"] {
-            assert_eq!(change(&storage, Some(&intact), &|_| {}).await?, intact);
+            assert_eq!(
+                change(&storage, Some(&intact), Arc::new(|_| {})).await?,
+                intact
+            );
             storage.delete(KEY).await?;
         }
-        change(&storage, Some(&intact), &|_| {}).await?;
+        change(&storage, Some(&intact), Arc::new(|_| {})).await?;
         let aside = &store.objects()[&format!("{KEY}.unreadable")];
         assert_eq!(aside, "{\"redactions\":[");
         sleep(READ_EVERY + MOMENT).await;
@@ -142,8 +147,10 @@ fn tombstones_apply_only_to_old_records_of_their_tenant_and_topic() {
                 ..Barrier::default()
             },
             verified_at: 0,
+            earlier: Vec::new(),
         };
-        tombstones::write(&storage, "a", Arc::new(redaction)).await?;
+        let (name, barrier) = (redaction.batch.clone(), redaction.barrier.clone());
+        tombstones::write(&storage, "a", Arc::new(redaction), name, barrier).await?;
         let stored = r#"{"tenant":"a","barrier":{"log":0,"key":7,"generations":{},"until":{"1":5}},"traceIdHashes":"zIzUHO+QfE0hYGkSLEuJkw=="}"#;
         assert_eq!(store.objects()["vivace_redacted=b.json"], stored);
         store.insert("vivace_redacted=damaged.json", "{");
@@ -161,6 +168,33 @@ fn tombstones_apply_only_to_old_records_of_their_tenant_and_topic() {
             let left = records[tenant].iter().map(|(_, batch)| batch.span_count());
             assert_eq!(left.collect::<Vec<_>>(), spans, "{consumed_again:?}");
         }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_named_set_is_the_own_copy_or_one_of_the_last_two_received() {
+    simulate(|storage, _| async move {
+        let redactions = Arc::new(Redactions::default());
+        redactions.replace(redact(&storage, "a").await?);
+        let has = |tenant, number| {
+            let digest = crate::HiddenSet::from_iter([TraceId([number; 16])]).digest();
+            redactions.set_with_digest(tenant, digest).is_some()
+        };
+        for number in [2, 3, 4, 4] {
+            sleep(MOMENT).await;
+            redactions
+                .keep_received("a".into(), vec![TraceId([number; 16])])
+                .await?;
+        }
+        assert_eq!(
+            [1, 2, 3, 4].map(|number| has("a", number)),
+            [true, false, true, true]
+        );
+        assert!(!has("b", 1) && !has("b", 4));
+        sleep(300 * MOMENT).await;
+        assert!(has("a", 1) && !has("a", 4));
+        assert_eq!(vivace_shards::memory::used(), 0);
         Ok(())
     });
 }

@@ -68,14 +68,16 @@ async fn read(storage: &Storage, key: &str) -> Result<Option<Tombstones>, BoxErr
 pub async fn write(
     storage: &Storage,
     tenant: &str,
-    redaction: Arc<RunningRedaction>,
+    entry: Arc<RunningRedaction>,
+    batch: String,
+    barrier: Barrier,
 ) -> Result<(), BoxError> {
-    let (key, tenant) = (format!("{PREFIX}{}.json", redaction.batch), tenant.into());
+    let (key, tenant) = (format!("{PREFIX}{batch}.json"), tenant.into());
     let print = move || {
-        let hashes: Vec<u8> = redaction.traces.iter().flat_map(hash).collect();
+        let hashes: Vec<u8> = entry.traces_of(&batch).iter().flat_map(hash).collect();
         serde_json::to_vec(&Stored {
             tenant,
-            barrier: redaction.barrier.clone(),
+            barrier,
             trace_id_hashes: BASE64_STANDARD.encode(hashes),
         })
     };

@@ -48,7 +48,10 @@ impl ForReaders {
         // What took the place of these is known.
         let replaced = blocks.replaced();
         let recent = blocks.compacted.iter().filter(|block| {
-            block.compacted_time >= since && !replaced.contains(&block.meta.block_id)
+            // An unreadable block may have replaced it for a redaction. Answers are partial then anyway.
+            blocks.unreadable.is_empty()
+                && block.compacted_time >= since
+                && !replaced.contains(&block.meta.block_id)
         });
         let marked: Arc<[_]> = recent
             .map(|block| {

@@ -38,6 +38,8 @@ pub enum Effect {
     Late(Duration),
     /// It is not done, and the caller hears so.
     Refused,
+    /// It is not done, for lack of permission.
+    Denied,
     /// It is done, and the caller hears that it is not.
     LostAnswer,
     /// It is done twice.

@@ -225,6 +225,11 @@ impl SimStore {
         }
         match effect {
             Some(Effect::Refused) => Err(failure(operation, key, "503 Service Unavailable")),
+            Some(Effect::Denied) => Err(Error::Permission {
+                store: name(),
+                key: key.to_owned(),
+                cause: "403 Forbidden".to_owned(),
+            }),
             Some(Effect::LostAnswer) => {
                 // Done, but nobody hears of it.
                 let _ = run();

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use vivace_backend_scheduler::{RunningScheduler, SchedulerContext, SchedulerHandle};
 use vivace_backend_worker::{
-    CompactorJobs, JobSource, MergeSlots, OwnScheduler, RemoteScheduler, WorkerContext,
+    CompactorJobs, JobSource, MergeSlots, OwnScheduler, RemoteScheduler, SplitWindows,
+    WorkerContext,
 };
 use vivace_messages::Message;
 use vivace_querier::Querier;
@@ -24,6 +25,7 @@ use crate::version;
 pub struct BackendState {
     pub scheduler: Arc<SchedulerHandle>,
     merge_slots: MergeSlots,
+    split_windows: SplitWindows,
     /// Whether somebody has said for how long blocks are kept.
     has_retention: bool,
 }
@@ -33,6 +35,7 @@ impl BackendState {
         Self {
             scheduler: Arc::default(),
             merge_slots: MergeSlots::new(shards, target.receives()),
+            split_windows: SplitWindows::default(),
             has_retention,
         }
     }
@@ -48,6 +51,7 @@ impl BackendState {
             blocklist: Arc::clone(&store.blocklist),
             redactions: Arc::clone(&store.redactions),
             merge_slots: self.merge_slots.clone(),
+            split_windows: self.split_windows.clone(),
             has_retention: self.has_retention,
             build: version::REVISION,
         })

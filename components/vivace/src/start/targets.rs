@@ -24,6 +24,10 @@ use crate::target::Target;
 
 /// Starts the modules of a shard, and returns them in the order of their start.
 pub async fn start(process: &Arc<Process>, shard: &Shard) -> Result<Vec<RunningModule>, BoxError> {
+    process
+        .target
+        .memory_floors()
+        .for_each(vivace_shards::memory::keep_floor);
     let mut sequence = Sequence {
         process,
         shard,
@@ -171,7 +175,8 @@ impl Sequence<'_> {
         let (live, querier) = (&process.live_store, process.store.querier_without_blocks());
         let shards =
             self.keep(live_store::start_microservice(shard, live, cluster, &querier).await?);
-        (self.queries).connect(shards, querier, Arc::clone(&cluster.shortfalls));
+        let redactions = Arc::clone(&process.store.redactions);
+        (self.queries).connect(shards, querier, Arc::clone(&cluster.shortfalls), redactions);
         if shard.id == 0 {
             self.add(live_store::own_partition(shard, cluster).await?);
         }
@@ -212,7 +217,8 @@ impl Sequence<'_> {
         let shards = self.keep(querier::start(
             shard, cluster, inboxes, blocklist, &querier,
         )?);
-        (self.queries).connect(shards, querier, Arc::clone(&cluster.shortfalls));
+        let redactions = Arc::clone(&process.store.redactions);
+        (self.queries).connect(shards, querier, Arc::clone(&cluster.shortfalls), redactions);
         self.wait_for_all_shards().await;
         Ok(())
     }

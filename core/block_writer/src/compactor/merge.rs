@@ -1,7 +1,5 @@
 //! The merge itself: all inputs side by side, in the order of trace ids.
 
-use std::collections::HashSet;
-
 use crate::{BlockCopier, Built, CopiedRow, Options, Sink, WriteError};
 use vivace_block::BlockMeta;
 use vivace_block_reader::{OpenBlock, Ranges, ReadError, Stretch};
@@ -31,7 +29,7 @@ pub struct Merged {
     pub duplicates: u64,
 }
 
-/// Writes the spans of all inputs as one block, each once, but for the traces in `without`. `data.parquet` goes to the sink.
+/// Writes the spans of all inputs as one block, each once, but for the traces in `without`, which is sorted. `data.parquet` goes to the sink.
 ///
 /// # Errors
 /// If an input can't be read or the sink refuses; then the output is worth nothing.
@@ -39,7 +37,7 @@ pub struct Merged {
 pub async fn merge(
     inputs: &[Input<'_>],
     options: &Options,
-    without: &HashSet<TraceId>,
+    without: &[TraceId],
     sink: &mut dyn Sink,
     pause: Pause,
 ) -> Result<Merged, Error> {

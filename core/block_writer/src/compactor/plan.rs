@@ -1,7 +1,5 @@
 //! Which rows are copied, and which have to be put together first.
 
-use std::collections::HashSet;
-
 use crate::CopiedRow;
 use vivace_model::TraceId;
 
@@ -16,14 +14,14 @@ pub(crate) struct Plan {
 }
 
 impl Plan {
-    pub(crate) fn new(sources: &[Source<'_>], last: TraceId, without: &HashSet<TraceId>) -> Self {
+    pub(crate) fn new(sources: &[Source<'_>], last: TraceId, without: &[TraceId]) -> Self {
         let mut plan = Self {
             copied: Vec::new(),
             combined: vec![Vec::new(); sources.len()],
         };
         for (number, source) in sources.iter().enumerate() {
             let ids = source.ids_until(last).iter().zip(0..);
-            let rows = ids.filter(|(id, _)| !without.contains(*id));
+            let rows = ids.filter(|(id, _)| without.binary_search(id).is_err());
             if source.can_be_copied() {
                 plan.copied.extend(rows.map(|(id, row)| CopiedRow {
                     id: *id,

@@ -11,7 +11,7 @@ use super::generator::{DimensionMapping, FilterPolicy};
 use super::storage::DedicatedColumn;
 use crate::block::{block, choice};
 use crate::effect::{own, unsupported, unused, why};
-use crate::types::{Duration, PromDuration, Secret, mins};
+use crate::types::{Defaulted, Duration, PromDuration, Secret, mins};
 
 choice! {
     /// What the ingest rate limit applies to.
@@ -63,8 +63,9 @@ block! {
         rate_limit_bytes: u64 = 30_000_000;
         /// Burst size of the rate limit, in bytes. A larger request is always rejected.
         burst_size_bytes: u64 = 30_000_000;
-        /// Maximum number of live traces per live store (`LIVE_TRACES_EXCEEDED`). 0 means no limit.
-        max_traces_per_user: u64 = 10_000;
+        /// Maximum number of live traces per live store (`LIVE_TRACES_EXCEEDED`). 0 means no limit. Unless it is set, it applies only
+        /// while the live store is short of memory, and a single process then answers 429 instead of discarding spans.
+        max_traces_per_user: Defaulted<u64> = Defaulted::new(10_000);
         #[effect(unused(why::TEMPO_TOO))]
         max_global_traces_per_user: u64;
         /// Number of partitions that the tenant's traces are spread over (shuffle sharding). 0 means all.

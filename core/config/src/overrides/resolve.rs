@@ -87,7 +87,7 @@ impl TenantLimits {
             rate_strategy: ingestion.rate_strategy,
             rate_limit_bytes: ingestion.rate_limit_bytes,
             burst_size_bytes: ingestion.burst_size_bytes,
-            max_traces_per_user: ingestion.max_traces_per_user,
+            max_traces_per_user: ingestion.max_traces_per_user.value,
             tenant_shard_size: ingestion.tenant_shard_size,
             max_attribute_bytes: match ingestion.max_attribute_bytes {
                 0 => distributor.max_attribute_bytes,

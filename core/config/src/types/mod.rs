@@ -3,6 +3,7 @@
 mod any;
 mod credentials;
 mod csv;
+mod defaulted;
 mod document;
 mod duration;
 mod prom_duration;
@@ -13,6 +14,7 @@ pub use any::{Any, Enabled};
 pub use credentials::mask_url;
 pub(crate) use credentials::printed;
 pub use csv::Csv;
+pub use defaulted::Defaulted;
 pub(crate) use document::to_json;
 pub use document::{Document, Explicit, mark_of};
 pub use duration::{Duration, hours, millis, mins, secs};

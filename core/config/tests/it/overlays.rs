@@ -102,3 +102,62 @@ fn errors_name_the_file_that_has_them() {
         assert!(refused.contains(want), "{refused}");
     }
 }
+
+#[test]
+fn the_built_in_ingest_log_follows_the_wal_unless_it_exists() -> Result<(), String> {
+    let path = |overlays: &[&str], flags: &[&str], exists: bool| {
+        let mut loaded = load(None, overlays, flags)?;
+        loaded
+            .move_log_with_wal(|folder| exists && folder == "./data/log")
+            .unwrap();
+        Ok::<_, String>((loaded.config.ingest_log_path(), loaded.is_log_left_behind))
+    };
+    let (wal, log) = (
+        "storage: {trace: {wal: {path: /v}}}",
+        "ingest_log: {embedded: {path: ./data/log}}",
+    );
+    assert!(
+        load(None, &[wal], &[])?
+            .move_log_with_wal(|_| true)
+            .is_err()
+    );
+    assert_eq!(path(&[], &[], false)?, ("./data/log".into(), false));
+    assert_eq!(path(&[wal], &[], false)?, ("/v/ingest-log".into(), false));
+    assert_eq!(
+        path(&[], &["-storage.trace.wal.path=/v"], false)?,
+        ("/v/ingest-log".into(), false)
+    );
+    assert_eq!(path(&[wal], &[], true)?, ("./data/log".into(), true));
+    assert_eq!(path(&[log, wal], &[], false)?, ("./data/log".into(), false));
+    Ok(())
+}
+
+#[test]
+fn a_trace_limit_that_is_set_to_its_default_counts_as_set() -> Result<(), String> {
+    let is_default = |loaded: Loaded| {
+        loaded
+            .config
+            .overrides
+            .defaults
+            .ingestion
+            .max_traces_per_user
+            .is_default
+    };
+    let with = |key| {
+        load(
+            None,
+            &[&format!(
+                "overrides: {{defaults: {{ingestion: {{{key}: 10000}}}}}}"
+            )],
+            &[],
+        )
+    };
+    assert!(is_default(with("burst_size_bytes")?) && is_default(load(None, &[], &["-shards=2"])?));
+    assert!(!is_default(with("max_traces_per_user")?));
+    assert!(!is_default(load(
+        None,
+        &[],
+        &["-ingester.max-traces-per-user=10000"]
+    )?));
+    Ok(())
+}

@@ -138,7 +138,7 @@ overrides:
     );
     assert!(file.is_legacy);
     assert_eq!(file.entries["a"].ingestion.rate_limit_bytes, 1);
-    assert_eq!(file.entries["a"].ingestion.max_traces_per_user, 2);
+    assert_eq!(file.entries["a"].ingestion.max_traces_per_user.value, 2);
 
     let strict = config("storage: {trace: {backend: local, local: {path: /x}}}");
     let source = Source {

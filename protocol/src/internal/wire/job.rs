@@ -107,8 +107,7 @@ impl JobForm {
             .map(|(level, key)| (level.name().to_owned(), key.to_string()))
             .collect();
         dedicated.sort_unstable();
-        let mut apart: Vec<_> = job.apart.iter().map(|id| id.0).collect();
-        apart.sort_unstable();
+        let apart = job.apart.sorted().into_iter().map(|id| id.0).collect();
         let mut question = QuestionForm::from(&job.question);
         if question.reads_tree() {
             question = QuestionForm::OfTree {

@@ -24,6 +24,8 @@ const LEVEL: u8 = 7;
 const RUN_LIVE_TRACES: u8 = 8;
 const LIST_LIVE_PAGE: u8 = 9;
 const GATHER_LIVE_PAGE: u8 = 10;
+const WITH_HIDDEN: u8 = 11;
+const KEEP_HIDDEN: u8 = 12;
 
 #[derive(Archive, Serialize)]
 struct LiveForm {
@@ -135,6 +137,14 @@ pub fn encode_request(request: &Request) -> Result<Bytes, WireError> {
             live,
             traces,
         } => encode_with(&TracesForm::new(caller, live, traces)?, &[GATHER_LIVE]),
+        Request::WithHidden { digest, request } => encode_with(
+            &(digest.to_be_bytes(), encode_request(request)?),
+            &[WITH_HIDDEN],
+        ),
+        Request::KeepHidden { tenant, traces } => {
+            let traces = Vec::from_iter(traces.iter().map(|id| id.0));
+            encode_with(&(tenant.to_string(), traces), &[KEEP_HIDDEN])
+        }
         Request::Level => encode_with(&(), &[LEVEL]),
         Request::RunLiveTraces { job, live, traces } => {
             let traces = match traces {
@@ -227,6 +237,23 @@ pub fn decode_request(message: &Bytes) -> Result<Request, WireError> {
                     live,
                     traces: form.traces.iter().map(|id| TraceId(*id)).collect(),
                 },
+            }
+        }
+        WITH_HIDDEN => {
+            let form: &rkyv::Archived<([u8; 16], Bytes)> = form_of(&form)?;
+            if !matches!(form.1.last(), Some(&(RUN | RUN_LIVE | RUN_LIVE_TRACES))) {
+                return Err(Damage("hidden traces without a job").into());
+            }
+            Request::WithHidden {
+                digest: u128::from_be_bytes(form.0),
+                request: Box::new(decode_request(&message.slice_ref(&form.1))?),
+            }
+        }
+        KEEP_HIDDEN => {
+            let form: &rkyv::Archived<(String, Vec<[u8; 16]>)> = form_of(&form)?;
+            Request::KeepHidden {
+                tenant: form.0.as_str().into(),
+                traces: form.1.iter().map(|id| TraceId(*id)).collect(),
             }
         }
         LEVEL => Request::Level,

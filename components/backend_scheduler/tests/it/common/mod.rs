@@ -169,6 +169,10 @@ impl TraceHider for World {
         ready(Ok(hiding)).boxed_local()
     }
 
+    fn can_hide(&self, _: &Criteria) -> bool {
+        true
+    }
+
     fn reset(&self) {}
 
     fn cover_log<'a>(
@@ -184,7 +188,7 @@ impl TraceHider for World {
         .boxed_local()
     }
 
-    fn finish(&self, _: (&str, &str), examined: HashSet<Uuid>) {
+    fn finish(&self, _: &str, examined: HashSet<Uuid>) {
         self.examined.replace(examined);
     }
 
@@ -193,7 +197,7 @@ impl TraceHider for World {
         is_running: &'a dyn Fn(&str) -> bool,
     ) -> LocalBoxFuture<'a, Vec<Repeat>> {
         let (mut hidden, mut repeats) = (self.hidden.borrow_mut(), Vec::new());
-        for (tenant, batch) in hidden.iter().filter(|(tenant, _)| !is_running(tenant)) {
+        for (tenant, batch) in hidden.iter().filter(|(_, batch)| !is_running(batch)) {
             repeats.extend(self.is_stored_again.take().then(|| Repeat {
                 tenant: tenant.as_str().into(),
                 batch: batch.as_str().into(),
@@ -201,7 +205,7 @@ impl TraceHider for World {
                 clean: self.examined.take(),
             }));
         }
-        hidden.retain(|tenant, _| is_running(tenant) || !repeats.is_empty());
+        hidden.retain(|_, batch| is_running(batch) || !repeats.is_empty());
         ready(repeats).boxed_local()
     }
 

@@ -138,7 +138,7 @@ impl<'s> Blocks<'s> {
             let shards = builders.choose(bytes, ranges::wanted(new.lifetime, bytes, age));
             blocks.push(self.block((new, batches), shards, is_planned));
         }
-        let _memory = memory::reserve(builders.working_bytes(), MEMORY_PATIENCE).await;
+        let _memory = memory::reserve_for_build(builders.working_bytes(), MEMORY_PATIENCE).await;
         let blocks: Vec<_> = stream::iter(blocks)
             .buffer_unordered(BLOCKS_AT_ONCE * builders.count())
             .try_collect()
@@ -181,8 +181,7 @@ impl<'s> Blocks<'s> {
                         storage: &deps.storage,
                         blocklist: &deps.blocklist,
                     };
-                    earlier.delete_unfinished(&tenant, new.id, 0).await?;
-                    deps.storage.delete_block(&tenant, new.id).await?;
+                    earlier.delete_ranges(&tenant, new.id, 0).await?;
                     new.id = random_id();
                 }
                 built => written = Some(built?),

@@ -59,6 +59,7 @@ impl LiveDeps {
                 TraceLimits {
                     max_bytes_per_trace: limits.max_bytes_per_trace,
                     max_live_traces: limits.max_traces_per_user,
+                    is_live_limit_soft: limits.limits.ingestion.max_traces_per_user.is_default,
                 }
             },
             Rc::new(LogReader(log.handle.clone())),

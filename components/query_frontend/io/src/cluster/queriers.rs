@@ -4,6 +4,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashMap};
 use std::net::{IpAddr, SocketAddr};
+use std::rc::Rc;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -16,6 +17,8 @@ use vivace_shards::grpc::{Code, Status};
 use vivace_shards::peer::{Connection, ConnectionOptions, RemoteError};
 use vivace_shards::time::Instant;
 use vivace_shards::tls::Client;
+
+use super::peer_request::{HiddenSetTransfer, PeerRequest};
 
 /// Who has not been heard of for so long is asked no more. Queriers call three times as often.
 const SILENCE: Duration = Duration::from_secs(9);
@@ -81,6 +84,7 @@ pub struct Connections {
     open: RefCell<HashMap<SocketAddr, (Connection, Instant)>>,
     /// The protocol level that each peer has announced, and when.
     levels: RefCell<HashMap<SocketAddr, (u32, Instant)>>,
+    transfers: RefCell<HashMap<SocketAddr, Rc<HiddenSetTransfer>>>,
     next: Cell<usize>,
 }
 
@@ -101,6 +105,7 @@ impl Connections {
             },
             open: RefCell::default(),
             levels: RefCell::default(),
+            transfers: RefCell::default(),
             next: Cell::new(vivace_shards::shard_id()),
         }
     }
@@ -115,6 +120,9 @@ impl Connections {
         }
         open.retain(|_, (_, used)| now - *used < UNUSED);
         self.levels
+            .borrow_mut()
+            .retain(|peer, _| open.contains_key(peer));
+        self.transfers
             .borrow_mut()
             .retain(|peer, _| open.contains_key(peer));
         let tls = self.tls.as_ref().map(|tls| {
@@ -136,17 +144,31 @@ impl Connections {
         &self,
         peer: SocketAddr,
         host: Option<&str>,
-        (message, level): (Bytes, u32),
+        request: &PeerRequest,
     ) -> Result<(Bytes, Gaps), RemoteError> {
         let connection = self.to(peer, host);
-        if level > 0 && self.level_of(&connection, level).await? < level {
-            let status = Status::new(Code::InvalidArgument, "it runs an earlier release");
-            return Err(RemoteError::Failed { peer, status });
-        }
-        let answer = connection.ask(message).await;
+        let level = match request.level {
+            0 => 0,
+            needed => self.level_of(&connection, needed).await?,
+        };
+        let answer = match &request.hidden {
+            None if level >= request.level => connection.ask(request.message.clone()).await,
+            Some(hidden) if level >= request.level => {
+                let transfer = Rc::clone(self.transfers.borrow_mut().entry(peer).or_default());
+                hidden.ask(&connection, &transfer, &request.message).await
+            }
+            Some(hidden) if level >= hidden.inline.level() => hidden.ask_inline(&connection).await,
+            _ => {
+                let status = Status::new(Code::InvalidArgument, "it runs an earlier release");
+                return Err(RemoteError::Failed { peer, status });
+            }
+        };
         if answer.as_ref().is_err_and(is_unknown_request) {
             // It has been rolled back.
             self.levels.borrow_mut().remove(&peer);
+            if let Some(hidden) = request.hidden.as_ref().filter(|_| level >= request.level) {
+                return understood(peer, &hidden.ask_inline(&connection).await?);
+            }
         }
         understood(peer, &answer?)
     }

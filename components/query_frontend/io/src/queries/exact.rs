@@ -57,10 +57,7 @@ impl Planner {
         let overlap = overlap.map_err(failed)?;
         drop((live, of_lists, timer));
         let has_splits = !overlap.traces.is_empty();
-        let (asked, apart) = (
-            self.leaving(overlap).await?,
-            Rc::new(DeferredTraces::default()),
-        );
+        let (asked, apart) = (self.leaving(overlap), Rc::new(DeferredTraces::default()));
         let mut units = self.units(&asked.job, view).await?;
         units.retain(|unit| {
             has_splits
@@ -89,8 +86,7 @@ impl Planner {
     }
 
     pub fn is_hidden(&self, trace: &TraceId) -> bool {
-        let hidden = self.hidden.as_ref();
-        hidden.is_some_and(|hidden| hidden.traces.contains(trace))
+        self.hidden.contains(trace)
     }
 
     /// Takes the traces that can match and may be seen, ascending.

@@ -7,16 +7,18 @@ use futures_util::FutureExt as _;
 use uuid::Uuid;
 use vivace_engine::{AnswerOptions, Order};
 use vivace_messages::block_error;
-use vivace_protocol::internal::{JobOutput, Partial, QueryJob, Question, Source};
+use vivace_protocol::internal::{
+    ExcludedTraces, HiddenSet, JobOutput, Partial, QueryJob, Question, Source,
+};
 use vivace_querier::{Error, FoundMemory, JobAnswer, Overlap, QueryPlan, TenantView};
 use vivace_query_frontend::{
     FrontendJobs, Phase, PhaseTimer, QueryStats, SharedGaps, Stage, TraceSourceError,
 };
-use vivace_redaction::RunningRedaction;
+use vivace_shards::side;
 use vivace_shards::trace::Span;
 
 use super::deferred::DeferredTraces;
-use super::limits::{ITEMS_PER_BREATH, SET_BYTES, WholeTraceLimits};
+use super::limits::WholeTraceLimits;
 use super::search::{of_sort_key, with_sort_keys};
 use super::source::Inner;
 use super::stages::{Job, Stages, job};
@@ -37,8 +39,8 @@ pub(super) struct Planner {
     pub plan: Rc<QueryPlan>,
     /// Bytes of a job.
     target: u64,
-    /// Nobody may see its traces.
-    pub hidden: Option<Arc<RunningRedaction>>,
+    /// Nobody may see these traces.
+    pub hidden: HiddenSet,
     pub limits: WholeTraceLimits,
     pub stages: Stages,
 }
@@ -47,20 +49,6 @@ pub(super) struct Planner {
 pub(super) struct DeferringJob {
     pub job: Arc<QueryJob>,
     _memory: FoundMemory,
-}
-
-impl DeferringJob {
-    pub fn new(job: &Arc<QueryJob>, apart: Overlap) -> Rc<Self> {
-        let job = match apart.traces.is_empty() {
-            true => Arc::clone(job),
-            false => Arc::new(QueryJob {
-                apart: apart.traces,
-                ..QueryJob::clone(job)
-            }),
-        };
-        let _memory = apart.memory;
-        Rc::new(Self { job, _memory })
-    }
 }
 
 /// What one job reads.
@@ -191,25 +179,28 @@ impl Planner {
     }
 
     /// The query for jobs that leave out these traces, and those that are being redacted.
-    pub async fn leaving(&self, mut apart: Overlap) -> Result<Rc<DeferringJob>, TraceSourceError> {
-        if let Some(hidden) = &self.hidden {
-            let grown = apart.memory.grows(hidden.traces.len() * SET_BYTES);
-            grown.map_err(failed)?;
-            apart.traces.reserve(hidden.traces.len());
-            for (number, trace) in hidden.traces.iter().enumerate() {
-                apart.traces.insert(*trace);
-                if number % ITEMS_PER_BREATH == ITEMS_PER_BREATH - 1 {
-                    vivace_shards::breathe().await;
-                }
-            }
-        }
-        Ok(DeferringJob::new(&self.job, apart))
+    pub fn leaving(&self, split: Overlap) -> Rc<DeferringJob> {
+        let apart = ExcludedTraces {
+            split: split.traces,
+            hidden: self.hidden.clone(),
+        };
+        let job = match apart.is_empty() {
+            true => Arc::clone(&self.job),
+            false => Arc::new(QueryJob {
+                apart,
+                ..QueryJob::clone(&self.job)
+            }),
+        };
+        Rc::new(DeferringJob {
+            job,
+            _memory: split.memory,
+        })
     }
 
     /// Plans a query for which each span counts on its own.
     async fn by_spans(self: Rc<Self>) -> Result<(), TraceSourceError> {
         QueryStats::current().add_strategy("spans");
-        let (asked, apart) = (self.leaving(Overlap::default()).await?, Rc::default());
+        let (asked, apart) = (self.leaving(Overlap::default()), Rc::default());
         let units = self.units(&asked.job, &self.view.stored).await?.into_iter();
         let jobs = units.map(|unit| self.unit_job(&asked, unit, &apart));
         self.stages.run(jobs.collect(), None).await;
@@ -251,8 +242,20 @@ impl Inner {
         );
         let (gaps, stages) = (query_view.coverage.gaps().clone(), Stages::default());
         let by_memory = || WholeTraceLimits::new(&self.querier, self.workers.count());
-        let hidden =
-            hidden(&self.redactions, &job.caller.tenant)?.or_else(|| query_view.hidden.clone());
+        // Since the view was taken, one redaction may have begun and another may have been released.
+        let hidden = match (
+            hidden(&self.redactions, &job.caller.tenant)?,
+            query_view.hidden.clone(),
+        ) {
+            (Some(now), Some(before)) if now.traces != before.traces => {
+                let both =
+                    side::blocking(move || now.traces.union(&before.traces).copied().collect());
+                both.await
+                    .map_err(|error| TraceSourceError::Busy(error.to_string()))?
+            }
+            (Some(one), _) | (_, Some(one)) => one.traces.clone(),
+            (None, None) => HiddenSet::default(),
+        };
         let planner = Rc::new(Planner {
             inner: Rc::clone(self),
             view: query_view,

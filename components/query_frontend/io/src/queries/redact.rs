@@ -141,15 +141,15 @@ impl ShardQueries {
         in_use.is_none_or(|all| all.contains(&partition))
     }
 
-    /// Whether a block has any of some traces, even hidden ones.
+    /// Returns those of some traces that a block has, even hidden ones.
     #[boxed]
-    pub async fn is_in_block(
+    pub async fn traces_in_block(
         &self,
         meta: &Arc<BlockMeta>,
         traces: &TraceSet,
-    ) -> Result<bool, TraceSourceError> {
+    ) -> Result<Vec<TraceId>, TraceSourceError> {
         let found = self.inner.querier.traces_among(meta, traces).await;
-        Ok(!found.map_err(|error| block_error(&error))?.is_empty())
+        found.map_err(|error| block_error(&error))
     }
 
     /// Traces with a span that matches, wherever the span is. Fails if a block or partition can't be read.

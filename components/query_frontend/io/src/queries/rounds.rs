@@ -88,15 +88,9 @@ impl Planner {
             let by_block = self.asked_by_block(&round, &mut live).await?;
             let is_all = is_first && is_last;
             let has_splits = !by_block.is_empty() || !live.split.traces.is_empty();
-            let (plain, apart) = (
-                DeferringJob::new(&self.job, Overlap::default()),
-                Rc::default(),
-            );
+            let (plain, apart) = (self.leaving(Overlap::default()), Rc::default());
             let of_live = match is_last {
-                true => Some(DeferringJob::new(
-                    &self.job,
-                    std::mem::take(&mut live.split),
-                )),
+                true => Some(self.leaving(std::mem::take(&mut live.split))),
                 false => None,
             };
             let ranges: Arc<[IdRange]> = round.ranges.as_slice().into();
@@ -136,18 +130,8 @@ impl Planner {
     async fn live_traces(
         &self,
         view: &TenantView,
-        mut lists: Vec<Vec<TraceId>>,
+        lists: Vec<Vec<TraceId>>,
     ) -> Result<LiveTraces, TraceSourceError> {
-        let mut hidden = self.hidden.iter().flat_map(|hidden| &hidden.traces);
-        loop {
-            let mut some = Vec::from_iter(hidden.by_ref().take(ITEMS_PER_BREATH).copied());
-            if some.is_empty() {
-                break;
-            }
-            some.sort_unstable();
-            lists.push(some);
-            breathe().await;
-        }
         let (all, split) = view.live_traces(&lists).await.map_err(failed)?;
         Ok(LiveTraces {
             all: Rc::new(all),
@@ -273,7 +257,7 @@ impl Planner {
                 }
                 breathe().await;
             }
-            by_block.insert(*block, DeferringJob::new(&self.job, apart));
+            by_block.insert(*block, self.leaving(apart));
         }
         Ok(by_block)
     }
@@ -292,7 +276,7 @@ impl Planner {
         for (number, (trace, met)) in apart.take().into_iter().enumerate() {
             if live.has(&trace) {
                 parts.push(Part { trace, met });
-            } else if self.plan.may_match(met) {
+            } else if self.plan.may_match(met) && !self.is_hidden(&trace) {
                 traces.insert(trace, None);
             }
             if number % ITEMS_PER_BREATH == ITEMS_PER_BREATH - 1 {

@@ -14,7 +14,7 @@ use vivace_messages::{block_error, http_status};
 use vivace_model::TraceId;
 use vivace_protocol::internal::{
     Caller, CausesQuestion, JobOutput, LiveTraces, MetricsQuestion, QueryJob, Question, Source,
-    TagsQuestion, TraceSet,
+    TagsQuestion,
 };
 use vivace_protocol::trace::Fragment;
 use vivace_querier::{
@@ -145,7 +145,7 @@ impl Inner {
             caller: caller.clone(),
             question,
             dedicated: Arc::new(self.limits.dedicated(&caller.tenant)),
-            apart: TraceSet::default(),
+            apart: Default::default(),
         })
     }
 

@@ -96,7 +96,7 @@ impl Planner {
             count("candidates");
             view.blocks = Arc::default();
         }
-        let asked = self.leaving(Overlap::default()).await?;
+        let asked = self.leaving(Overlap::default());
         let state = Rc::new(Speculation::default());
         let units = self.units(&asked.job, &view).await?.into_iter();
         let jobs = units.map(|unit| self.speculative_job(&asked, unit, limit, &state));

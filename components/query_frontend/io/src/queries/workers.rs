@@ -19,7 +19,7 @@ use vivace_shards::time::{Instant, sleep};
 use vivace_shards::{next_shard, shard_id};
 
 use super::jobs::failed;
-use crate::cluster::{Connections, Joined, LiveStores};
+use crate::cluster::{Connections, Joined, LiveStores, PeerRequest};
 use crate::live::LiveSource;
 
 /// Queriers that are tried for a job, if they can't be reached or are of another release.
@@ -132,12 +132,12 @@ impl Workers {
                     job: Arc::clone(job),
                     source: source.clone(),
                 };
-                let message = match wire::encode_request(&request) {
+                let message = match PeerRequest::new(&request) {
                     // It has a trace that is larger than a message, or too many blocks. This process reads the bucket too.
                     Err(wire::WireError::TooLarge { .. }) => break,
                     message => message?,
                 };
-                match (queriers.ask((message, request.level())).await, source) {
+                match (queriers.ask(&message).await, source) {
                     (Ok((answer, gaps)), _) if gaps.is_empty() => {
                         return partial(querier, job, &answer);
                     }
@@ -156,6 +156,11 @@ impl Workers {
                         source = own;
                         break;
                     }
+                    // The querier lacks the hidden traces, and they may not fit into a message.
+                    (Err(TraceSourceError::TooLarge(_)), own) if message.hidden.is_some() => {
+                        source = own;
+                        break;
+                    }
                     (Err(error), _) => return Err(error),
                 }
             },
@@ -168,12 +173,12 @@ impl Workers {
 impl Queriers {
     /// Asks the next querier, and another one if that can't be reached or does not know the message's version.
     #[boxed]
-    pub async fn ask(&self, message: (Bytes, u32)) -> Result<(Bytes, Gaps), TraceSourceError> {
+    pub async fn ask(&self, message: &PeerRequest) -> Result<(Bytes, Gaps), TraceSourceError> {
         let mut tries = 0;
         loop {
             let querier = self.next().await?;
             tries += 1;
-            match self.connections.ask(querier, None, message.clone()).await {
+            match self.connections.ask(querier, None, message).await {
                 Err(RemoteError::NoConnection { .. }) if tries < QUERIERS_TRIED => {
                     self.joined.lost(querier)
                 }
@@ -273,7 +278,13 @@ mod tests {
                 };
                 for _ in 0..4 {
                     let message = Bytes::from_static(&[wire::VERSION]);
-                    let answer = queriers.ask((message, 0)).await;
+                    let answer = queriers
+                        .ask(&PeerRequest {
+                            message,
+                            level: 0,
+                            hidden: None,
+                        })
+                        .await;
                     let answer = answer.map(|(answer, _)| answer);
                     noted
                         .borrow_mut()

@@ -14,6 +14,7 @@ use vivace_protocol::trace::Fragment;
 use vivace_querier::{BuiltSkeleton, Collector, Place};
 use vivace_query_frontend::{LookupMode, Recent, TraceSourceError};
 use vivace_shards::breathe;
+use vivace_shards::memory::Kind;
 
 use super::Lookup;
 
@@ -181,7 +182,8 @@ impl Lookup {
             .map_err(|error| block_error(&error))?;
         let built = BuiltSkeleton {
             skeleton,
-            memory,
+            // It may stay in the cache, where it must not use up the floor of lookups.
+            memory: memory.into_kind(Kind::Retained),
             places: std::mem::take(&mut survey.places),
             fingerprint: survey.fingerprint,
             logs: std::mem::take(&mut survey.logs),

@@ -210,8 +210,10 @@ impl World {
         if chance(2) {
             // One of them has the needle.
             let numbers = (1..=count).filter(|number| *number == 7 || chance(8));
-            let mut redaction = RunningRedaction::default();
-            redaction.traces.extend(numbers.map(ids));
+            let redaction = RunningRedaction {
+                traces: numbers.map(ids).collect(),
+                ..RunningRedaction::default()
+            };
             traces.retain(|id, _| !redaction.traces.contains(id));
             let pending = [("all".to_owned(), Arc::new(redaction))];
             (server.redactions).replace(vivace_redaction::ByTenant::from(pending));

@@ -216,7 +216,9 @@ impl AnomalyService {
         self.with(tenant, |Tenant { redactions, .. }| {
             redactions.retain(|(seen, known)| {
                 now < seen + REDACTION_MEMORY.as_secs()
-                    && pending.as_ref().is_none_or(|one| one.batch != known.batch)
+                    && pending
+                        .as_ref()
+                        .is_none_or(|one| one.traces != known.traces)
             });
             redactions.extend(pending.map(|one| (now, one)));
             redactions.iter().map(|(_, one)| Arc::clone(one)).collect()

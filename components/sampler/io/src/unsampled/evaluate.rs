@@ -8,7 +8,9 @@ use foldhash::fast::RandomState;
 use vivace_engine::MatchedFilters;
 use vivace_messages::block_error;
 use vivace_model::TraceId;
-use vivace_protocol::internal::{JobOutput, Partial, QueryJob, Question, Source, TraceSet};
+use vivace_protocol::internal::{
+    ExcludedTraces, JobOutput, Partial, QueryJob, Question, Source, TraceSet,
+};
 use vivace_querier::{JobAnswer, Querier};
 use vivace_query_frontend::TraceSourceError;
 use vivace_shards::breathe;
@@ -64,7 +66,10 @@ impl<'j> Results<'j> {
         let needs_whole = plan.needs_whole_traces() || matches!(question, Question::Search(_));
         let counts_spans = !matches!(question, Question::Tags(_));
         let scan = Arc::new(QueryJob {
-            apart: set_apart(&part, needs_whole, counts_spans).await?,
+            apart: ExcludedTraces {
+                split: set_apart(&part, needs_whole, counts_spans).await?,
+                ..ExcludedTraces::default()
+            },
             ..QueryJob::clone(self.job)
         });
         let scanned = querier.run(&scan, Source::Live(part.batches.clone()));

@@ -5,9 +5,7 @@ use std::sync::Arc;
 
 use vivace_anomaly::{CallPaths, SampleRequest};
 use vivace_causes::Summary;
-use vivace_protocol::internal::{
-    Caller, CausesQuestion, JobOutput, QueryJob, Question, Source, TraceSet,
-};
+use vivace_protocol::internal::{Caller, CausesQuestion, JobOutput, QueryJob, Question, Source};
 use vivace_query_frontend_io::RecentRange;
 use vivace_shards::memory::{Kind, try_charge};
 use vivace_shards::{BoxError, side};
@@ -71,7 +69,7 @@ pub async fn take(
         caller: Caller::unrestricted(tenant),
         question: Question::Causes(CausesQuestion::all(0..=u64::MAX, u64::MAX)),
         dedicated: Arc::new(context.deps.limits.dedicated(tenant)),
-        apart: TraceSet::default(),
+        apart: Default::default(),
     });
     let querier = &context.deps.querier;
     let mut reader = TraceReader::open(context, &partition, tenant, &range).await?;

@@ -39,7 +39,8 @@ impl Sequence<'_> {
         let shards =
             self.keep(live_store::start_microservice(shard, live, cluster, &querier).await?);
         let shortfalls = Arc::clone(&cluster.shortfalls);
-        (self.queries).connect(shards.clone(), querier.clone(), shortfalls);
+        let redactions = Arc::clone(&process.store.redactions);
+        (self.queries).connect(shards.clone(), querier.clone(), shortfalls, redactions);
         if shard.id == 0 {
             let owned = live_store::own_partition(shard, cluster).await?;
             self.add(owned.with(distributor::await_active_partition(shard, cluster)?));

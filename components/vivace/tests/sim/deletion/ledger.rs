@@ -37,7 +37,7 @@ pub struct Redaction {
     pub tenant: &'static str,
     pub batch: String,
     pub acknowledged: Instant,
-    /// When the bucket was first seen not to list it.
+    /// When the bucket was first seen not to hide its traces.
     pub released: Option<Instant>,
 }
 

@@ -4,6 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
 use http::Request;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue, any_value};
@@ -136,7 +137,7 @@ impl World {
     }
 
     /// Of the members that are not away.
-    fn ports(&self, kind: fn(&Ports) -> Option<u16>) -> Vec<u16> {
+    pub fn ports(&self, kind: fn(&Ports) -> Option<u16>) -> Vec<u16> {
         let there = (self.ports.iter()).filter(|one| self.away.get() != Some(one.member));
         there.filter_map(kind).collect()
     }
@@ -298,8 +299,17 @@ impl World {
             return false;
         };
         let listed = list(&document["redactions"]);
-        for redaction in &mut self.ledger.borrow_mut().redactions {
-            if !listed.iter().any(|one| one["tenant"] == redaction.tenant) {
+        let ledger = &mut *self.ledger.borrow_mut();
+        for (number, redaction) in ledger.redactions.iter_mut().enumerate() {
+            let entry = listed.iter().find(|one| one["tenant"] == redaction.tenant);
+            let ids = entry
+                .and_then(|entry| BASE64_STANDARD.decode(entry["traceIds"].as_str()?).ok())
+                .unwrap_or_default();
+            let mut own = ledger
+                .traces
+                .iter()
+                .filter(|trace| trace.redaction == Some(number));
+            if !own.any(|trace| ids.as_chunks().0.contains(&trace.id)) {
                 redaction.released.get_or_insert(self.now());
             }
         }
@@ -408,7 +418,7 @@ impl World {
 }
 
 /// The question, the status or 0, and the body.
-async fn get(port: u16, tenant: &str, path: String) -> (String, u16, Bytes) {
+pub async fn get(port: u16, tenant: &str, path: String) -> (String, u16, Bytes) {
     let get = Request::get(&path).header("accept", "application/json");
     let (status, body) = (exchange(port, tenant, get, Bytes::new()).await).unwrap_or_default();
     assert_ne!(status, 400, "{path}: {body:?}");
@@ -416,7 +426,7 @@ async fn get(port: u16, tenant: &str, path: String) -> (String, u16, Bytes) {
 }
 
 /// Returns the batch, and the time of the acknowledgement.
-async fn submit(port: u16, tenant: &str, criteria: Criteria) -> Result<(String, Instant)> {
+pub async fn submit(port: u16, tenant: &str, criteria: Criteria) -> Result<(String, Instant)> {
     let http = Client::connect(([127, 0, 0, 1], port).into(), Version::Http2).await?;
     let scheduler = SchedulerGrpcClient::new(grpc::client::Client::new(http), 2 * MINUTE);
     let submitted = scheduler.redact(tenant, &criteria, false).await?;

@@ -117,11 +117,7 @@ impl Replicas {
 
     /// The replica that the builder's lease names.
     fn builder(&self) -> Option<usize> {
-        let objects = self.world.cluster.bucket.objects();
-        let mut leases = objects.iter();
-        let (_, lease) = leases.find(|(key, _)| key.starts_with("vivace_block_builder="))?;
-        let lease = String::from_utf8_lossy(lease);
-        (0..3).find(|number| lease.contains(&format!(" vivace-{number} on ")))
+        builder(&self.world.cluster)
     }
 
     fn wait_until_ready(&self, number: usize) -> Result {
@@ -185,6 +181,15 @@ impl Replicas {
 }
 
 /// Runs a world for each seed, which also chooses the number of shards.
+/// Returns the number of the replica that builds blocks.
+pub fn builder(cluster: &Cluster) -> Option<usize> {
+    let objects = cluster.bucket.objects();
+    let mut leases = objects.iter();
+    let (_, lease) = leases.find(|(key, _)| key.starts_with("vivace_block_builder="))?;
+    let lease = String::from_utf8_lossy(lease);
+    (0..3).find(|number| lease.contains(&format!(" vivace-{number} on ")))
+}
+
 fn for_seeds(count: u64, run: impl Fn(&Replicas) -> Result) -> Result {
     for seed in seeds(count) {
         let outcome = Replicas::start(seed).and_then(|replicas| run(&replicas));

@@ -60,7 +60,9 @@ pub fn merge_within(
     let mut options = Options::new(format, "tenant", Uuid::nil());
     (options.dedicated, options.bounds) = (dedicated, bounds);
     let mut sink = BytesMut::new();
-    let merged = block_on(merge(&inputs, &options, without, &mut sink, never))?;
+    let mut without = Vec::from_iter(without.iter().copied());
+    without.sort_unstable();
+    let merged = block_on(merge(&inputs, &options, &without, &mut sink, never))?;
     let Merged { built, duplicates } = merged;
     Ok(built.map(|built| {
         assert_eq!(built.meta.size, sink.len() as u64);

@@ -44,6 +44,21 @@ fn requests() -> Vec<(&'static str, Request)> {
     vec![
         ("request-level", Request::Level),
         (
+            "request-with-hidden",
+            Request::WithHidden {
+                digest: crate::internal::HiddenSet::from_iter([TraceId([1; 16]), TraceId([2; 16])])
+                    .digest(),
+                request: Box::new(of_traces(LiveTraces::EndingIn(5..9))),
+            },
+        ),
+        (
+            "request-keep-hidden",
+            Request::KeepHidden {
+                tenant: "t".into(),
+                traces: vec![TraceId([2; 16]), TraceId([1; 16])],
+            },
+        ),
+        (
             "request-sort-keys",
             Request::Run {
                 job: Arc::clone(&job),

@@ -28,6 +28,7 @@ use vivace_shards::time::{Instant, sleep, timeout, unix_nanos};
 use vivace_storage::Blocklist;
 
 use self::ends::Ends;
+use super::PeerRequest;
 use super::queriers::Connections;
 use crate::traces::fragments;
 
@@ -258,13 +259,13 @@ impl LiveStores {
         partition: u32,
         request: &Request,
     ) -> Result<(Bytes, Gaps), TraceSourceError> {
-        let message = (wire::encode_request(request)?, request.level());
+        let message = PeerRequest::new(request)?;
         let mut owners = self.owners(partition)?.into_iter();
         let mut asked = FuturesUnordered::new();
         let mut last = None;
         loop {
             match owners.next() {
-                Some(owner) => asked.push(self.0.ask_one(owner, message.clone())),
+                Some(owner) => asked.push(self.0.ask_one(owner, &message)),
                 None if asked.is_empty() => {
                     return Err(last.unwrap_or_else(|| nobody(partition)));
                 }
@@ -347,7 +348,7 @@ impl Inner {
     async fn ask_one(
         &self,
         owner: String,
-        message: (Bytes, u32),
+        message: &PeerRequest,
     ) -> Result<(Bytes, Gaps), TraceSourceError> {
         let addresses = match owner.parse() {
             Ok(address) => vec![address],
