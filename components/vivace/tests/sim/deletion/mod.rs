@@ -12,6 +12,7 @@ mod ledger;
 mod log;
 mod oracle;
 mod scan;
+mod sequences;
 mod story;
 mod world;
 
@@ -22,8 +23,10 @@ use vivace_block::keys;
 use vivace_testkit::seeds;
 
 use self::deployment::{Mode, Setup};
+pub use self::log::DoneLines;
 use self::scan::{Medium, Place, scan_bucket};
 use self::story::Story;
+pub use self::world::submit;
 use self::world::{MINUTE, Violation, World};
 use crate::common::Result;
 use crate::sampling::books::PLAIN;
