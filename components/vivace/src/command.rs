@@ -262,7 +262,7 @@ fn read_text(path: &str) -> Result<String, LoadError> {
     Ok(text.into_owned())
 }
 
-/// The configuration that the flags name, or what is wrong with it.
+/// The configuration that the flags name, or what is wrong with it. It blocks on files, so it runs before the shards start.
 pub fn load_config(invocation: &Invocation) -> Result<Loaded, LoadError> {
     let paths = || invocation.config_file.iter().chain(&invocation.overlays);
     let texts: Vec<String> = paths()
