@@ -4,6 +4,7 @@
 //! collectors would send them), so a trace stays together only if the server brings it together.
 
 pub mod calls;
+pub mod fleet;
 pub mod shop;
 mod template;
 pub mod varied;

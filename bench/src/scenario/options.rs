@@ -55,7 +55,7 @@ pub enum Scenario {
     Queries,
     /// Filters, queries over whole traces and lookups, where most traces lie in several blocks.
     CutTraces,
-    /// Ingest with compaction and queries at up to 60 million spans, beside another binary and ClickHouse. Runs only when it is named.
+    /// Ingest with compaction and cold queries over the spans of a fleet, beside another binary and ClickHouse. Runs only when it is named.
     Scale,
     /// Queries over whole traces in a day of millions of traces, within a memory limit. Runs only when it is named.
     WholeTraces,
@@ -125,7 +125,7 @@ pub struct Options {
     /// Tenants of the small-tenants scenario.
     #[arg(long, default_value_t = 2_000, value_parser = clap::value_parser!(u64).range(1..))]
     pub tenants: u64,
-    /// The vivace binary that steady, cores, everyday, whole-traces and small-tenants measure [default: the one beside this program].
+    /// The vivace binary that steady, cores, everyday, scale, whole-traces and small-tenants measure [default: the one beside this program].
     #[arg(long)]
     pub binary: Option<PathBuf>,
     /// A vivace binary that steady, cores, everyday and scale compare with.

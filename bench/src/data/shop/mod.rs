@@ -6,10 +6,8 @@
 pub(super) mod otlp;
 mod services;
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;
 mod traces;
-
-use std::collections::VecDeque;
 
 pub use services::{Scope, Service};
 
@@ -20,8 +18,6 @@ pub use super::varied::Window;
 pub const CHUNK_SPANS: u64 = 1_000;
 /// No span ends later than this after its trace starts.
 pub const TRACE_NANOS_MOST: u64 = 20_000_000_000;
-/// How many chunks the second collector is behind the first in [`requests`].
-const LAG_CHUNKS: usize = 50;
 
 /// The value of an attribute.
 #[derive(Debug, Clone, Copy)]
@@ -35,7 +31,7 @@ pub enum Value<'a> {
 }
 
 /// Keys and values.
-pub type Attributes<'a> = &'a [(&'static str, Value<'a>)];
+pub type Attributes<'a> = &'a [(&'a str, Value<'a>)];
 
 /// A span, while it is being generated.
 #[derive(Debug, Clone, Copy)]
@@ -65,7 +61,7 @@ pub struct Span<'a> {
 }
 
 /// An order. Its values occur in one trace only.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Order {
     /// `order.id`
     pub id: String,
@@ -96,22 +92,4 @@ pub fn spans(seed: u64, number: u64, window: Window, each: &mut dyn FnMut(&Span<
 /// A chunk as two encoded `ExportTraceServiceRequest`s, from two collectors that each serve half of the services.
 pub fn chunk(seed: u64, number: u64, window: Window) -> [Vec<u8>; 2] {
     otlp::Encoder::new().chunk(seed, number, window)
-}
-
-/// The requests of `chunks` chunks that divide the window evenly, in the order of arrival. The second collector lags by 50,000 spans, so
-/// block boundaries cut traces.
-pub fn requests(seed: u64, chunks: u64, window: Window) -> impl Iterator<Item = Vec<u8>> {
-    let mut encoder = otlp::Encoder::new();
-    let mut late = VecDeque::new();
-    let mut numbers = 0..chunks;
-    std::iter::from_fn(move || {
-        if late.len() <= LAG_CHUNKS
-            && let Some(number) = numbers.next()
-        {
-            let [first, second] = encoder.chunk(seed, number, window.part(number, chunks));
-            late.push_back(second);
-            return Some(first);
-        }
-        late.pop_front()
-    })
 }

@@ -9,7 +9,7 @@ const VARINT: u8 = 0;
 const FIXED64: u8 = 1;
 const DELIMITED: u8 = 2;
 
-/// Keeps the encoded resources and its buffers from chunk to chunk.
+/// The encoded resources, and a buffer for the spans of each.
 pub(super) struct Encoder {
     /// By service, then pod.
     pods: Vec<Pod>,

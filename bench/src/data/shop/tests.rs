@@ -7,12 +7,12 @@ use prost::Message;
 
 use super::*;
 
-const WINDOW: Window = Window {
+pub const WINDOW: Window = Window {
     from: 1_800_000_000_000_000_000,
     to: 1_800_000_100_000_000_000,
 };
 
-fn decode(body: &[u8]) -> Vec<Decoded> {
+pub fn decode(body: &[u8]) -> Vec<Decoded> {
     let request = ExportTraceServiceRequest::decode(body).expect("a request");
     let resources = request.resource_spans.into_iter();
     let scopes = resources.flat_map(|resource| resource.scope_spans);
@@ -49,7 +49,7 @@ fn traces_arrive_in_parts_and_an_order_is_in_one() {
     let mut arrivals: BTreeMap<Vec<u8>, BTreeSet<usize>> = BTreeMap::new();
     let mut orders: BTreeMap<String, BTreeSet<Vec<u8>>> = BTreeMap::new();
     let mut count = 0;
-    for (at, body) in requests(7, 60, WINDOW).enumerate() {
+    for (at, body) in (0..60).flat_map(|n| chunk(7, n, WINDOW)).enumerate() {
         for span in decode(&body) {
             count += 1;
             let id = span.attributes.into_iter().find(|a| a.key == "order.id");

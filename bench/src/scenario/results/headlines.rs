@@ -15,7 +15,8 @@ pub const HEADLINES: &[(&str, &str, &str)] = &[
     ("There: searches over recent data, geometric mean, ms", CLUSTER, SEARCHES),
     ("[Requests of 500 spans](#everyday-load): CPU with block building, µs per span", "everyday", "500 spans, HTTP: server CPU, us/span"),
     ("[Requests of 10 spans](#everyday-load): CPU with block building, µs per span", "everyday", "10 spans, HTTP: server CPU, us/span"),
-    ("[31 TraceQL queries](#scale) over 6,000,000 spans, warm cache, geometric mean, ms", "scale", "6M: 31 queries, ms"),
+    ("[17 cold queries](#scale): CPU, geometric mean, ns per stored span", "scale", "cold CPU, ns/span"),
+    ("There: ratio to the CPU of ClickHouse", "scale", "to ClickHouse"),
     ("[Trace by ID](#cut-traces) in 40 local blocks, warm cache, ms", "cut-traces-40", "trace by id, warm, ms"),
     ("[Storage](#storage) of spans with few repeated values, bytes per span", "storage", "all objects, B/span"),
 ];

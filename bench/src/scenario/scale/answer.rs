@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::dataset::Dataset;
-use super::list::{Kind, Query, RATE};
+use super::list::{COUNT, Kind, LIMIT, Query};
+use crate::data::shop::Order;
 use crate::scenario::response::{list, statistic};
 
 /// Sums of floats depend on their order.
@@ -43,19 +43,25 @@ impl Answer {
             ..Self::default()
         };
         match kind {
-            Kind::Search(_) | Kind::Newest => {
+            Kind::Search | Kind::Ordered(_) => {
                 (list(&json, "traces").iter()).for_each(|trace| answer.add_trace(trace));
             }
             Kind::Metrics(_) => {
                 (list(&json, "series").iter()).for_each(|series| answer.add_series(series));
             }
+            Kind::Comparison => {
+                // Beyond its limit of values, only the totals are determined.
+                (list(&json, "series").iter()).for_each(|series| answer.add_series(series));
+                answer.items.retain(|key, _| key.contains("_total"));
+            }
+            Kind::Causes => {}
             Kind::Tags => {
                 for scope in list(&json, "scopes") {
                     let name = |tag| (format!("{}.{}", text(&scope["name"]), text(tag)), 1.0);
                     answer.items.extend(list(scope, "tags").iter().map(name));
                 }
             }
-            Kind::Values => {
+            Kind::Values(_) => {
                 let values = list(&json, "tagValues").iter();
                 (answer.items).extend(values.map(|value| (text(&value["value"]), 1.0)));
             }
@@ -69,7 +75,7 @@ impl Answer {
             (Kind::Metrics(_), Some((key, value))) => {
                 (key.replace('\t', " "), value.parse().unwrap_or(f64::NAN))
             }
-            (Kind::Search(_) | Kind::Newest, _) => (trace_id(row), 1.0),
+            (Kind::Search | Kind::Ordered(_), _) => (trace_id(row), 1.0),
             _ => (row.to_owned(), 1.0),
         });
         Self {
@@ -95,32 +101,30 @@ impl Answer {
         for sample in list(series, "samples") {
             if let Some(value) = sample["value"].as_f64().filter(|value| *value != 0.0) {
                 let key = format!("{labels} {}", text(&sample["timestampMs"]));
-                self.items.insert(key, value);
+                *self.items.entry(key).or_default() += value;
             }
         }
     }
 
-    /// Checks what is known without a second server: needles find their trace or nothing, and `rate()` counts every span.
-    pub fn check(&self, query: &Query, dataset: &Dataset) -> Result<(), String> {
+    pub fn total(&self) -> f64 {
+        self.items.values().sum()
+    }
+
+    /// Checks what is known without a second answer: needles find their trace or nothing, and every span is counted.
+    pub fn check(&self, query: &Query, spans: u64, order: &Order) -> Result<(), String> {
         let found: Vec<&String> = self.items.keys().collect();
-        if query.text.contains("ORDER_") {
-            let id = format!(
-                "{:x}",
-                u128::from_be_bytes(dataset.present_order().trace_id)
-            );
-            if found != [&id] {
-                return Err(format!("found {found:?}, expected trace {id}"));
-            }
+        let id = format!("{:x}", u128::from_be_bytes(order.trace_id));
+        if query.text.contains("ORDER_") && found != [&id] {
+            return Err(format!("found {found:?}, expected trace {id}"));
         }
-        if query.text.contains("ABSENT_") && !found.is_empty() {
+        if query.name.starts_with("absent") && !found.is_empty() {
             return Err(format!("found {found:?}, expected nothing"));
         }
-        if let (Kind::Metrics(step), RATE) = (query.kind, query.text) {
-            let counts = self.items.values().map(|rate| (rate * step as f64).round());
-            let (counted, sent) = (counts.sum::<f64>(), dataset.spans());
-            if counted != sent as f64 {
-                return Err(format!("counted {counted} of {sent} spans"));
-            }
+        if query.kind == Kind::Comparison && found.is_empty() {
+            return Err("found no totals".into());
+        }
+        if query.text == COUNT && self.total() != spans as f64 {
+            return Err(format!("counted {} of {spans} spans", self.total()));
         }
         Ok(())
     }
@@ -128,7 +132,7 @@ impl Answer {
     /// Fails with the first difference. An unordered search that reaches its limit may return any traces.
     pub fn compare(&self, kind: Kind, other: &Self) -> Result<(), String> {
         let (count, others) = (self.items.len(), other.items.len());
-        if kind == Kind::Search(count) && count == others {
+        if kind == Kind::Search && count == LIMIT && others == LIMIT {
             return Ok(());
         }
         for key in self.items.keys().chain(other.items.keys()) {
@@ -149,16 +153,12 @@ impl Answer {
         }
     }
 
-    /// For quantiles of different estimators: the same samples exist, and their sums are within a factor of 2.
+    /// For sampled queries, and quantiles of different estimators: the totals are within a factor of 2.
     pub fn compare_roughly(&self, other: &Self) -> Result<(), String> {
-        let [a, b] = [self, other].map(|answer| answer.items.values().sum::<f64>());
-        match self.items.keys().eq(other.items.keys()) && (0.5..=2.0).contains(&(a / b)) {
+        let (a, b) = (self.total(), other.total());
+        match (b / 2.0..=b * 2.0).contains(&a) {
             true => Ok(()),
-            false => Err(format!(
-                "{} samples with the sum {a} against {} with {b}",
-                self.items.len(),
-                other.items.len()
-            )),
+            false => Err(format!("a total of {a} against {b}")),
         }
     }
 }
@@ -189,14 +189,19 @@ mod tests {
             let body = format!(
                 r#"{{"traces":[{{"traceID":"{id}","spanSets":[{{"matched":{matched}}}]}}]}}"#
             );
-            Answer::from_json(Kind::Newest, body.as_bytes())
+            Answer::from_json(Kind::Search, body.as_bytes())
         };
         let answer = found("a1", 2)?;
-        answer.compare(Kind::Search(1), &found("b2", 2)?)?;
-        answer.compare(Kind::Newest, &Answer::from_tsv(Kind::Newest, "00A1\n"))?;
-        assert!(answer.compare(Kind::Search(1), &Answer::default()).is_err());
-        assert!(answer.compare(Kind::Search(2), &found("b2", 2)?).is_err());
-        assert!(answer.compare(Kind::Newest, &found("a1", 3)?).is_err());
+        let [one, other] = [1, 2].map(|from| {
+            let ids: Vec<_> = (from..from + LIMIT).map(|id| id.to_string()).collect();
+            Answer::from_tsv(Kind::Search, &ids.join("\n"))
+        });
+        one.compare(Kind::Search, &other)?;
+        assert!(one.compare(Kind::Ordered("newest"), &other).is_err());
+        answer.compare(Kind::Search, &Answer::from_tsv(Kind::Search, "00A1\n"))?;
+        assert!(answer.compare(Kind::Search, &Answer::default()).is_err());
+        assert!(answer.compare(Kind::Search, &found("b2", 2)?).is_err());
+        assert!(answer.compare(Kind::Search, &found("a1", 3)?).is_err());
         Ok(())
     }
 }

@@ -10,44 +10,36 @@ use serde::Deserialize;
 
 use super::answer::Answer;
 use super::dataset::{Dataset, SEED, clear};
-use super::list::{Kind, Query, with_orders};
-use super::measure::{Cost, Target};
-use crate::data::shop::{self, Span, Value};
+use super::list::{Kind, LIMIT, Query};
+use super::measure::Cost;
+use crate::data::fleet::{Fleet, Span};
 use crate::scenario::Error;
 
 const SESSION: &str = include_str!("../../../clickhouse/session.py");
-/// No query reads events, links or the other attributes of resources, so they are left out.
-const TABLE: &str = "CREATE TABLE shop.spans (service LowCardinality(String), name LowCardinality(String), \
-    start UInt64, duration UInt64, trace_id FixedString(16), span_id UInt64, parent_id UInt64, kind UInt8, \
-    status UInt8, attributes Map(LowCardinality(String), String)) ENGINE = MergeTree ORDER BY (service, name, start) \
-    SETTINGS old_parts_lifetime = 0";
-const INSERT_CHUNKS: u64 = 500;
+const INSERT_CHUNKS: u64 = 125;
 
-/// The end of a span's step, in milliseconds.
-const STEP_END: &str =
-    "intDiv(start + STEP * 1000000000 - 1, STEP * 1000000000) * STEP * 1000 AS t";
-const RATE: &str = "SELECT service, TIME, count() / STEP FROM shop.spans GROUP BY service, t";
-const P99: &str =
-    "SELECT name, 0.99, TIME, quantile(0.99)(duration) / 1e9 FROM shop.spans GROUP BY name, t";
-
-/// SQL for some of the queries, by their names. The time range covers the whole table, so they have no condition on time:
-/// it would make each read the `start` column, where a table that is partitioned by time need not.
-#[rustfmt::skip]
-pub const QUERIES: [(&str, &str); 14] = [
-    ("service, 20 traces", "SELECT DISTINCT hex(trace_id) FROM shop.spans WHERE service = 'payment' LIMIT 20"),
-    ("service values", "SELECT DISTINCT service FROM shop.spans"),
-    ("rate, 60 s", RATE),
-    ("p99, 60 s", P99),
-    ("sum, 60 s", "SELECT attributes['db.system'] AS db, TIME, sum(toUInt64OrZero(attributes['db.rows'])) FROM shop.spans WHERE mapContains(attributes, 'db.rows') GROUP BY db, t"),
-    ("rate, 15 s", RATE),
-    ("p99, 15 s", P99),
-    ("errors, 60 s", "SELECT name, TIME, count() FROM shop.spans WHERE status = 2 GROUP BY name, t"),
-    ("generic values", "SELECT DISTINCT attributes['db.sql.table'] FROM shop.spans WHERE mapContains(attributes, 'db.sql.table')"),
-    ("generic string", "SELECT DISTINCT hex(trace_id) FROM shop.spans WHERE attributes['db.sql.table'] = 'stock' LIMIT 50"),
-    ("duration", "SELECT DISTINCT hex(trace_id) FROM shop.spans WHERE duration > 900000000 LIMIT 50"),
-    ("regex", "SELECT DISTINCT hex(trace_id) FROM shop.spans WHERE match(attributes['db.statement'], 'id = 4711') LIMIT 50"),
-    ("newest", "SELECT hex(trace_id) FROM shop.spans WHERE parent_id = 0 ORDER BY start DESC LIMIT 20"),
-    ("string needle", "SELECT DISTINCT hex(trace_id) FROM shop.spans WHERE attributes['order.id'] = 'ORDER_ID' LIMIT 20"),
+const LABEL: &str = "LowCardinality(String)";
+const NUMBER: &str = "Int32";
+/// The columns after `start`. Those of attributes follow.
+const INTRINSICS: &str = "duration UInt64, trace FixedString(16), kind UInt8, failed Bool, root Bool, name LowCardinality(String)";
+/// Column, type and key of each attribute that a query reads.
+const ATTRIBUTES: [(&str, &str, &str); 16] = [
+    ("service", LABEL, "service.name"),
+    ("environment", LABEL, "deployment.environment.name"),
+    ("zone", LABEL, "cloud.availability_zone"),
+    ("node", LABEL, "k8s.node.name"),
+    ("pod", LABEL, "k8s.pod.name"),
+    ("plan", LABEL, "customer.plan"),
+    ("customer", LABEL, "customer.id"),
+    ("system", LABEL, "db.system.name"),
+    ("server", LABEL, "server.address"),
+    ("mode", LABEL, "app.s20.mode"),
+    ("collection", LABEL, "db.collection.name"),
+    ("message", "String", "exception.message"),
+    ("statement", "String", "db.query.text"),
+    ("code", NUMBER, "http.response.status_code"),
+    ("returned", NUMBER, "db.response.returned_rows"),
+    ("items", NUMBER, "app.s20.items"),
 ];
 
 /// Stopped when dropped.
@@ -63,9 +55,19 @@ struct Reply {
     cpu_ms: f64,
 }
 
-pub fn sql(query: &Query) -> Option<&'static str> {
-    let mut all = QUERIES.iter();
-    all.find_map(|(name, sql)| (*name == query.name).then_some(*sql))
+/// The time range covers the whole table, so there is no condition on time: it would make each query read the `start` column,
+/// where a table that is partitioned by time need not.
+pub fn sql(query: &Query, dataset: &Dataset) -> Option<String> {
+    let [value, by, filter] = query.sql?;
+    let from = format!("FROM fleet.spans WHERE {filter}");
+    Some(match query.kind {
+        Kind::Metrics(step) => {
+            let end = "((intDiv(start - 1, STEP * 1000000000) AS t) + 1) * STEP * 1000";
+            let sql = format!("SELECT {by} AS b, {end}, {value} {from} GROUP BY t, b");
+            sql.replace("STEP", &(step * dataset.hours()).to_string())
+        }
+        _ => format!("SELECT DISTINCT {value} {from} LIMIT {LIMIT}"),
+    })
 }
 
 impl ClickHouse {
@@ -97,23 +99,43 @@ impl ClickHouse {
     /// Into one fully merged part.
     fn load(&mut self, dataset: &Dataset, file: &Path) -> Result<(), Error> {
         eprintln!("  {}: ingest, ClickHouse", dataset.name());
-        self.execute("CREATE DATABASE shop")?;
-        self.execute(TABLE)?;
-        let mut rows = Vec::new();
+        self.execute("CREATE DATABASE fleet")?;
+        let attributes = ATTRIBUTES.map(|(name, kind, _)| format!("{name} {kind},"));
+        let columns = format!("{INTRINSICS},{}", attributes.concat());
+        self.execute(&format!(
+            "CREATE TABLE fleet.spans (start Int64 CODEC(Delta, ZSTD(1)), {}) \
+             ENGINE = MergeTree ORDER BY (service, name, start) SETTINGS old_parts_lifetime = 0",
+            columns.replace(',', " CODEC(ZSTD(1)),")
+        ))?;
+        let (mut fleet, mut rows) = (Fleet::new(SEED), Vec::new());
         for from in (0..dataset.chunks).step_by(INSERT_CHUNKS as usize) {
             rows.clear();
             for chunk in from..dataset.chunks.min(from + INSERT_CHUNKS) {
                 let window = dataset.window().part(chunk, dataset.chunks);
-                shop::spans(SEED, chunk, window, &mut |span| row(&mut rows, span));
+                fleet.spans(chunk, window, |span| row(&mut rows, span));
             }
             fs::write(file, &rows).map_err(Error::at(file))?;
             let file = file.display();
             self.execute(&format!(
-                "INSERT INTO shop.spans FROM INFILE '{file}' FORMAT RowBinary"
+                "INSERT INTO fleet.spans FROM INFILE '{file}' FORMAT RowBinary"
             ))?;
         }
         fs::remove_file(file).map_err(Error::at(file))?;
-        self.execute("OPTIMIZE TABLE shop.spans FINAL").map(drop)
+        self.execute("OPTIMIZE TABLE fleet.spans FINAL").map(drop)
+    }
+
+    /// The cheapest of three runs.
+    pub fn ask(&mut self, kind: Kind, sql: &str) -> Result<(Cost, Answer), Error> {
+        // That cache remembers where the same filter matched before.
+        let mut run = || self.execute(&format!("{sql} SETTINGS use_query_condition_cache = 0"));
+        let mut runs = [run()?, run()?, run()?];
+        runs.sort_by(|a, b| a.cpu_ms.total_cmp(&b.cpu_ms));
+        let cost = Cost {
+            ms: runs[0].ms,
+            cpu_ms: runs[0].cpu_ms,
+            ..Cost::default()
+        };
+        Ok((cost, Answer::from_tsv(kind, &runs[0].rows)))
     }
 
     fn execute(&mut self, statement: &str) -> Result<Reply, Error> {
@@ -134,63 +156,23 @@ impl Drop for ClickHouse {
     }
 }
 
-impl Target for ClickHouse {
-    fn name(&self) -> &'static str {
-        "ClickHouse"
-    }
-
-    fn run(&mut self, query: &Query, dataset: &Dataset) -> Result<(Cost, Answer), Error> {
-        let sql = sql(query).ok_or_else(|| Error::Failed("the query has no SQL".into()))?;
-        let mut sql = with_orders(sql, dataset);
-        if let Kind::Metrics(step) = query.kind {
-            sql = sql.replace("TIME", &STEP_END.replace("STEP", &step.to_string()));
-            sql = sql.replace("STEP", &step.to_string());
-        }
-        // That cache remembers where the same filter matched before. Vivace's result cache is off too.
-        let reply = self.execute(&format!("{sql} SETTINGS use_query_condition_cache = 0"))?;
-        let cost = Cost {
-            ms: reply.ms,
-            cpu_ms: reply.cpu_ms,
-            ..Cost::default()
-        };
-        Ok((cost, Answer::from_tsv(query.kind, &reply.rows)))
-    }
-
-    fn has_own_quantiles(&self) -> bool {
-        true
-    }
-}
-
 /// In the format `RowBinary`.
 fn row(out: &mut Vec<u8>, span: &Span<'_>) {
-    string(out, span.service.name());
-    string(out, span.name);
+    let of = span.operation;
     out.extend(span.start.to_le_bytes());
     out.extend(span.nanos.to_le_bytes());
-    out.extend(span.trace_id);
-    out.extend(span.id.to_le_bytes());
-    out.extend(span.parent.to_le_bytes());
-    out.extend([span.kind, span.status]);
-    encode_varint(span.attributes.len() as u64, out);
-    for (key, value) in span.attributes {
-        string(out, key);
-        string(out, &text(value));
+    out.extend(span.trace_id.to_be_bytes());
+    out.extend([of.kind, of.is_failed.into(), (span.parent == 0).into()]);
+    string(out, &of.name);
+    for (_, kind, key) in ATTRIBUTES {
+        match (kind, span.value(key)) {
+            (NUMBER, (_, number)) => out.extend((number as i32).to_le_bytes()),
+            (_, (text, _)) => string(out, text),
+        }
     }
 }
 
 fn string(out: &mut Vec<u8>, text: &str) {
     encode_varint(text.len() as u64, out);
     out.extend_from_slice(text.as_bytes());
-}
-
-fn text(value: &Value<'_>) -> String {
-    match value {
-        Value::Text(text) => (*text).to_owned(),
-        Value::Int(number) => number.to_string(),
-        Value::Double(number) => number.to_string(),
-        Value::Bool(flag) => flag.to_string(),
-        Value::Array(items) => {
-            format!("[{}]", items.iter().map(text).collect::<Vec<_>>().join(","))
-        }
-    }
 }

@@ -6,14 +6,15 @@ use std::path::{Path, PathBuf};
 
 use vivace_shards::time::unix_nanos;
 
-use crate::data::shop::{CHUNK_SPANS, Order, TRACE_NANOS_MOST, Window};
+use crate::data::fleet::{CHUNK_SPANS, Fleet};
+use crate::data::shop::{Order, TRACE_NANOS_MOST, Window};
 use crate::scenario::Error;
 
 pub const SEED: u64 = 20_261_227;
 const SECOND: u64 = 1_000_000_000;
 const HOUR_SECONDS: u64 = 3_600;
 /// Metrics queries cover a day at most.
-const HOURS: std::ops::RangeInclusive<u64> = 3..=23;
+const HOURS: std::ops::RangeInclusive<u64> = 1..=23;
 /// The scheduler finishes a compaction window once its data is 15 minutes old.
 const AGE_SECONDS: u64 = 16 * 60;
 
@@ -57,11 +58,11 @@ impl Dataset {
         self.chunks * CHUNK_SPANS
     }
 
-    /// `283k` or `6M`.
+    /// `300k` or `6M`.
     pub fn name(&self) -> String {
-        match self.chunks % 1_000 {
-            0 => format!("{}M", self.chunks / 1_000),
-            _ => format!("{}k", self.chunks),
+        match self.spans() % 1_000_000 {
+            0 => format!("{}M", self.spans() / 1_000_000),
+            _ => format!("{}k", self.spans() / 1_000),
         }
     }
 
@@ -73,13 +74,21 @@ impl Dataset {
         }
     }
 
-    /// An order from the first third of the time range.
-    pub fn present_order(&self) -> Order {
-        Order::of(SEED, self.chunks / 3, 0)
+    pub fn hours(&self) -> u64 {
+        (self.end - self.start) / HOUR_SECONDS
     }
 
-    pub fn absent_order(&self) -> Order {
-        Order::of(SEED, 0, CHUNK_SPANS)
+    /// An order from the first third of the time range.
+    pub fn order(&self) -> Order {
+        let mut order = Order::default();
+        Fleet::new(SEED).spans(self.chunks / 3, self.window(), |span| {
+            if span.parent == 0 {
+                order.id = span.value("order.id").0.into();
+                order.number = span.value("order.number").1;
+                order.trace_id = span.trace_id.to_be_bytes();
+            }
+        });
+        order
     }
 }
 

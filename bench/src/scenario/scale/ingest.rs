@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 
 use super::dataset::{Dataset, SEED, clear, entries};
-use crate::data::shop::{self, CHUNK_SPANS};
+use crate::data::fleet::{CHUNK_SPANS, Fleet};
 use crate::load::Process;
 use crate::scenario::bucket::Bucket;
 use crate::scenario::connection::Connection;
@@ -82,8 +82,8 @@ impl Subject {
             return Ok(());
         }
         eprintln!("  {}: ingest, {}", dataset.name(), self.name);
-        let mut requests = shop::requests(SEED, dataset.chunks, dataset.window());
-        self.load(options, (dataset.spans(), CHUNK_SPANS / 2), &mut requests)
+        let mut requests = Fleet::new(SEED).requests(dataset.chunks, dataset.window());
+        self.load(options, (dataset.spans(), CHUNK_SPANS), &mut requests)
     }
 
     fn hash_of_program(&self) -> Result<u64, Error> {

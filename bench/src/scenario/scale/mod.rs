@@ -1,4 +1,4 @@
-//! Ingest with compaction, then queries, at up to 60 million spans: this binary beside a baseline binary and ClickHouse.
+//! Ingest with compaction, then cold queries over the spans of a fleet: this binary beside a baseline binary and ClickHouse.
 
 mod answer;
 mod clickhouse;
@@ -10,36 +10,33 @@ mod options;
 mod report;
 mod store;
 
+use std::collections::HashMap;
 use std::fs;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use self::answer::Answer;
 use self::clickhouse::ClickHouse;
 pub use self::dataset::{Dataset, entries};
 pub use self::ingest::Subject;
-use self::list::{LARGE, NEEDLES, Query};
+use self::list::{Kind, QUERIES, Query};
+use self::measure::medians;
 pub use self::measure::{Cost, Vivace};
-use self::measure::{Line, Meter, Target};
 use self::options::Phase;
 pub use self::options::ScaleOptions;
-use self::report::Size;
-use super::server::sibling;
+use self::report::{BASELINE, Key, OWN, SUFFIXES, Size};
 use super::{Error, Options, Summary};
+use crate::data::shop::Order;
 
-/// What a size is there for.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Role {
-    /// Shows how query times grow. It runs on the local disk only.
-    Small,
-    /// Runs everything.
-    Main,
-    /// Runs few queries.
-    Large,
-}
+/// For an hour of data, what 1.5 GiB are for a day.
+const SMALL_CACHE: &str = "memory: {block_cache: 64MiB}\n";
+const NO_SIDECARS: &str = "querier: {read_sidecars: false}\n";
+/// No further round of a query begins after this time.
+const LONG: Duration = Duration::from_secs(5);
 
-/// The figures that have targets, then a table for each size and phase.
+/// A table for each size and phase, then the main figures.
 pub fn scale(options: &Options) -> Result<Vec<Summary>, Error> {
-    in_kept_folder(options, |keep| measure_sizes(options, keep))
+    in_kept_folder(options, |keep| measure_sizes(options, &keep.join("fleet")))
 }
 
 /// Calls `run` with the absolute path of `--scale-keep`, or of a temporary folder.
@@ -52,27 +49,17 @@ pub fn in_kept_folder(
     let temporary = temporary.map_err(Error::io("data folder"))?;
     let keep = scale.scale_keep.as_deref().unwrap_or(temporary.path());
     fs::create_dir_all(keep).map_err(Error::at(keep))?;
-    run(&absolute(keep)?)
+    run(&keep.canonicalize().map_err(Error::at(keep))?)
 }
 
 fn measure_sizes(options: &Options, keep: &Path) -> Result<Vec<Summary>, Error> {
     let scale = &options.scale;
-    let main = scale.scale_spans.len().clamp(1, 2) - 1;
     let (mut sizes, mut problems) = (Vec::new(), Vec::new());
-    for (at, &spans) in scale.scale_spans.iter().enumerate() {
-        let role = match at.cmp(&main) {
-            std::cmp::Ordering::Less => Role::Small,
-            std::cmp::Ordering::Equal => Role::Main,
-            std::cmp::Ordering::Greater => Role::Large,
-        };
+    for &spans in &scale.scale_spans {
         let dataset = Dataset::open(keep, spans, scale.scale_hour_spans)?;
-        let meter = Meter {
-            dataset: &dataset,
-            problems: &mut problems,
-        };
-        sizes.push(measure_size(options, role, meter)?);
+        sizes.push(measure_size(options, &dataset, &mut problems)?);
     }
-    let summaries = report::summaries(&sizes, main);
+    let summaries = report::summaries(&sizes);
     if problems.is_empty() {
         return Ok(summaries);
     }
@@ -83,114 +70,141 @@ fn measure_sizes(options: &Options, keep: &Path) -> Result<Vec<Summary>, Error> 
     )))
 }
 
-/// Servers run in folders of their own.
-fn absolute(path: &Path) -> Result<std::path::PathBuf, Error> {
-    path.canonicalize().map_err(Error::at(path))
-}
-
-/// This binary, then the baseline if there is one.
-fn subjects(options: &Options, dataset: &Dataset) -> Result<Vec<Subject>, Error> {
-    let subject = |name, program| Subject {
-        name,
-        program,
-        folder: dataset.folder.join(name),
-    };
-    let mut subjects = vec![subject("current", sibling("vivace")?)];
-    if let Some(baseline) = &options.baseline {
-        subjects.push(subject("baseline", absolute(baseline)?));
-    }
-    Ok(subjects)
-}
-
-fn measure_size(options: &Options, role: Role, mut meter: Meter<'_>) -> Result<Size, Error> {
-    let (scale, dataset) = (&options.scale, meter.dataset);
-    let mut subjects = subjects(options, dataset)?;
-    for (subject, phase) in subjects.iter().zip([Phase::Ingest, Phase::IngestBaseline]) {
+fn measure_size(
+    options: &Options,
+    dataset: &Dataset,
+    problems: &mut Vec<String>,
+) -> Result<Size, Error> {
+    let (scale, mut subjects) = (&options.scale, Vec::new());
+    let roles = [
+        ("current", Phase::Ingest),
+        ("baseline", Phase::IngestBaseline),
+    ];
+    for (program, (name, phase)) in options.programs()?.into_iter().zip(roles) {
+        let subject = Subject {
+            name,
+            program,
+            folder: dataset.folder.join(name),
+        };
         if scale.has(phase) {
             subject.ingest(options, dataset)?;
         }
+        subjects.push(subject);
     }
-    let mut size = Size {
-        name: dataset.name(),
-        spans: dataset.spans() as f64,
-        ingested: subjects.iter().map(Subject::ingested).collect(),
-        ..Size::default()
-    };
+    let ingested = subjects.iter().map(Subject::ingested).collect();
     if let [current, baseline] = &mut subjects[..]
         && baseline.ingested().is_none()
     {
         baseline.folder.clone_from(&current.folder);
     }
-    let start = |phase: Phase, subjects: &[Subject]| {
-        eprintln!("  {}: {phase:?}", dataset.name());
-        let latency = (phase == Phase::Remote).then(|| Duration::from_millis(scale.scale_latency));
-        let servers = subjects.iter();
-        let servers = servers.map(|subject| Vivace::start(options, subject, latency));
-        servers.collect::<Result<Vec<_>, _>>()
+    let mut meter = Meter {
+        dataset,
+        order: dataset.order(),
+        answers: HashMap::new(),
+        costs: HashMap::new(),
+        problems,
     };
-    if scale.has(Phase::Warm) {
-        let mut servers = start(Phase::Warm, &subjects)?;
-        for query in queries(scale, role, Phase::Warm) {
-            size.warm
-                .push(warm(&mut meter, &mut targets(&mut servers), query));
-        }
-    }
-    if scale.has(Phase::Cold) {
-        let mut servers = start(Phase::Cold, &subjects)?;
-        for query in queries(scale, role, Phase::Cold) {
-            size.cold.push(cold(&mut meter, &mut servers, query)?);
-        }
-    }
-    if scale.has(Phase::Remote) && role != Role::Small {
-        let mut servers = start(Phase::Remote, &subjects)?;
-        for query in queries(scale, role, Phase::Remote) {
-            let first = cold(&mut meter, &mut servers, query)?;
-            if role == Role::Main {
-                (size.remote_warm).push(meter.repeated(&mut targets(&mut servers), &first));
-            }
-            size.remote_cold.push(first);
+    let queries = || QUERIES.iter().filter(|query| scale.asks(query.name));
+    let latency = Duration::from_millis(scale.scale_latency);
+    let phases = [
+        (Phase::Cold, 5, None, SMALL_CACHE),
+        (Phase::Scan, 1, None, &[SMALL_CACHE, NO_SIDECARS].concat()),
+        (Phase::Remote, 1, Some(latency), SMALL_CACHE),
+        (Phase::Warm, 5, None, ""),
+    ];
+    for (phase, rounds, latency, yaml) in phases.into_iter().filter(|one| scale.has(one.0)) {
+        eprintln!("  {}: {phase:?}", dataset.name());
+        let start = |subject| Vivace::start(options, subject, latency, yaml);
+        let mut servers = subjects.iter().map(start).collect::<Result<Vec<_>, _>>()?;
+        // Causes take about as long as all other queries together.
+        for query in queries().filter(|query| query.kind != Kind::Causes || phase == Phase::Cold) {
+            meter.measure(&mut servers, phase, rounds, query)?;
         }
     }
     if let Some(python) = &scale.chdb_python
         && scale.has(Phase::Clickhouse)
-        && role == Role::Main
     {
         let mut clickhouse = ClickHouse::start(python, dataset)?;
-        let mut servers = start(Phase::Clickhouse, &subjects[..1])?;
-        let mut targets = targets(&mut servers);
-        targets.push(&mut clickhouse);
-        let all = queries(scale, role, Phase::Clickhouse);
-        for query in all.filter(|query| clickhouse::sql(query).is_some()) {
-            size.clickhouse.push(warm(&mut meter, &mut targets, query));
+        for query in queries() {
+            if let Some(sql) = clickhouse::sql(query, dataset) {
+                let key = (Phase::Clickhouse, OWN, query.name);
+                let cost = meter.checked(key, query, clickhouse.ask(query.kind, &sql));
+                meter.costs.extend(cost.map(|cost| (key, cost)));
+            }
         }
     }
-    Ok(size)
-}
-
-fn queries(scale: &ScaleOptions, role: Role, phase: Phase) -> impl Iterator<Item = &'static Query> {
-    list::all().filter(move |query| match &scale.scale_queries[..] {
-        [] if role == Role::Large => {
-            LARGE.contains(&query.name) || (phase == Phase::Remote && NEEDLES.contains(&query.name))
-        }
-        [] => true,
-        parts => parts.iter().any(|part| query.name.contains(part.as_str())),
+    Ok(Size {
+        name: dataset.name(),
+        spans: dataset.spans() as f64,
+        ingested,
+        costs: meter.costs,
     })
 }
 
-fn targets(servers: &mut [Vivace]) -> Vec<&mut dyn Target> {
-    (servers.iter_mut().map(|server| server as &mut dyn Target)).collect()
+/// Measures over one dataset. A failed query or a wrong answer is noted, and the run goes on.
+struct Meter<'a> {
+    dataset: &'a Dataset,
+    order: Order,
+    /// The first answer to each query. All others must agree with it.
+    answers: HashMap<&'static str, Answer>,
+    costs: HashMap<Key, Cost>,
+    problems: &'a mut Vec<String>,
 }
 
-fn warm(meter: &mut Meter<'_>, targets: &mut [&mut dyn Target], query: &'static Query) -> Line {
-    let first = meter.once(targets, query);
-    meter.repeated(targets, &first)
-}
+impl Meter<'_> {
+    /// The servers take turns.
+    fn measure(
+        &mut self,
+        servers: &mut [Vivace],
+        phase: Phase,
+        rounds: usize,
+        query: &Query,
+    ) -> Result<(), Error> {
+        let path = query.path(self.dataset, &self.order);
+        let (mut runs, began) = (vec![Vec::new(); servers.len()], Instant::now());
+        for round in (0..rounds).take_while(|_| began.elapsed() < LONG) {
+            for (binary, (server, runs)) in servers.iter_mut().zip(&mut runs).enumerate() {
+                let key = (phase, binary, query.name);
+                if phase != Phase::Warm {
+                    server.restart()?;
+                } else if round == 0 {
+                    self.checked(key, query, server.ask(query.kind, &path));
+                }
+                runs.extend(self.checked(key, query, server.ask(query.kind, &path)));
+                self.costs.extend(medians(runs).map(|cost| (key, cost)));
+            }
+        }
+        Ok(())
+    }
 
-fn cold(
-    meter: &mut Meter<'_>,
-    servers: &mut [Vivace],
-    query: &'static Query,
-) -> Result<Line, Error> {
-    servers.iter_mut().try_for_each(Vivace::restart)?;
-    Ok(meter.once(&mut targets(servers), query))
+    /// The cost of an answer that is right.
+    fn checked(
+        &mut self,
+        (phase, binary, name): Key,
+        query: &Query,
+        outcome: Result<(Cost, Answer), Error>,
+    ) -> Option<Cost> {
+        // An older release may not know a query, and may estimate quantiles in another way.
+        let is_excused = binary == BASELINE && outcome.is_err();
+        let is_other = binary == BASELINE || phase == Phase::Clickhouse;
+        let is_rough =
+            query.text.contains("sample=") || (is_other && query.text.contains("quantile"));
+        let outcome = outcome.map_err(|error| error.to_string());
+        let checked = outcome.and_then(|(cost, answer)| {
+            answer.check(query, self.dataset.spans(), &self.order)?;
+            match self.answers.get(name) {
+                Some(first) if is_rough => answer.compare_roughly(first)?,
+                Some(first) => answer.compare(query.kind, first)?,
+                None => _ = self.answers.insert(name, answer),
+            }
+            Ok(cost)
+        });
+        if let Err(what) = &checked {
+            let (size, who) = (self.dataset.name(), SUFFIXES[binary]);
+            let problem = format!("{size}, {name}, {phase:?}{who}: {what}");
+            eprintln!("  {problem}");
+            self.problems.extend((!is_excused).then_some(problem));
+        }
+        checked.ok()
+    }
 }

@@ -1,157 +1,129 @@
-//! From measurements to the figures that have targets, and to tables. A figure is left out unless all that it needs was measured.
+//! From measurements to the main figures, and to tables. A figure is left out unless all that it needs was measured.
+
+use std::collections::HashMap;
 
 use super::ingest::Ingested;
-use super::list::{FIVE, Kind, LIMITED, NEEDLES, NEWEST, ROLLED_UP, SCANNED, STANDARD, TAGS};
-use super::measure::{Cost, Line};
-use crate::scenario::summary::{MIB, geometric_mean};
-use crate::scenario::{Measured, Scenario, Summary, Table, TableRow, Target};
+use super::list::{QUERIES, Query};
+use super::measure::Cost;
+use super::options::Phase::{self, Clickhouse, Cold, Remote, Scan, Warm};
+use crate::scenario::summary::{Aim, MIB, beside_baseline, geometric_mean};
+use crate::scenario::{Measured, Scenario, Summary, Table, TableRow};
 
-/// What was measured at one size. Lists of targets begin with this binary.
-#[derive(Debug, Default)]
+const AIMS: [(&str, Aim); 2] = [
+    ("to ClickHouse", Aim::AtMost(0.6)),
+    ("the worst to ClickHouse", Aim::AtMost(3.0)),
+];
+
+/// The binaries, and what follows a name for each.
+pub const OWN: usize = 0;
+pub const BASELINE: usize = 1;
+pub const SUFFIXES: [&str; 2] = ["", ", baseline"];
+/// A phase, a binary and a query's name. ClickHouse's costs are under [`OWN`].
+pub type Key = (Phase, usize, &'static str);
+
+/// What was measured at one size.
+#[derive(Debug)]
 pub struct Size {
     pub name: String,
     pub spans: f64,
+    /// For each binary.
     pub ingested: Vec<Option<Ingested>>,
-    pub warm: Vec<Line>,
-    pub cold: Vec<Line>,
-    pub remote_cold: Vec<Line>,
-    pub remote_warm: Vec<Line>,
-    pub clickhouse: Vec<Line>,
+    pub costs: HashMap<Key, Cost>,
 }
 
-type Figure = fn(&Cost) -> f64;
-const TIME: Figure = |cost| cost.ms;
-const CPU: Figure = |cost| cost.cpu_ms;
-const REQUESTS: Figure = |cost| cost.requests;
-const BYTES: Figure = |cost| cost.kib;
+/// From a cost and the number of stored spans.
+type Figure = fn(&Cost, f64) -> f64;
+const TIME: Figure = |cost, _| cost.ms;
+const CPU: Figure = |cost, spans| cost.cpu_ms * 1e6 / spans;
+const REQUESTS: Figure = |cost, _| cost.requests;
+const BYTES: Figure = |cost, spans| cost.kib * 1024.0 / spans;
 
-/// One figure of each of these queries, on one target.
-fn values(lines: &[Line], names: &[&str], target: usize, figure: Figure) -> Option<Vec<f64>> {
-    let values = names.iter().map(|name| {
-        let line = lines.iter().find(|line| line.query.name == *name)?;
-        line.costs.get(target)?.as_ref().map(figure)
-    });
-    values.collect()
-}
-
-fn ratios(above: Option<Vec<f64>>, below: Option<Vec<f64>>) -> Option<Vec<f64>> {
-    Some(above?.iter().zip(below?).map(|(a, b)| a / b).collect())
-}
-
-/// This binary's figures in percent of the other target's.
-fn percents(lines: &[Line], names: &[&str], figure: Figure) -> Option<Vec<f64>> {
-    let [own, other] = [0, 1].map(|target| values(lines, names, target, figure));
-    Some(
-        ratios(own, other)?
-            .iter()
-            .map(|ratio| ratio * 100.0)
-            .collect(),
-    )
-}
-
-fn mean(values: Option<Vec<f64>>) -> Option<f64> {
-    Some(geometric_mean(values?.into_iter()))
-}
-
-fn worst(values: Option<Vec<f64>>) -> Option<f64> {
-    values?.into_iter().reduce(f64::max)
-}
-
-#[derive(Default)]
-struct Figures(Vec<Measured>);
-
-impl Figures {
-    fn add(&mut self, name: &str, unit: &'static str, value: Option<f64>, most: Option<f64>) {
-        let measured = value.map(|value| Measured::new(name, unit, value));
-        (self.0).extend(measured.map(|measured| measured.target(most.map(Target::AtMost))));
+impl Size {
+    fn value(&self, key: Key, figure: Figure) -> Option<f64> {
+        Some(figure(self.costs.get(&key)?, self.spans))
     }
 
     #[rustfmt::skip]
-    fn add_queries(&mut self, size: &Size) {
-        const BASELINE: &str = "% of baseline";
-        let standard = STANDARD.each_ref().map(|query| query.name);
-        let times = |lines| percents(lines, &standard, TIME);
-        let in_sql = super::clickhouse::QUERIES.map(|(name, _)| name);
-        let clickhouse = |names| percents(&size.clickhouse, names, CPU);
-        let scan = mean(values(&size.warm, &["rate, 15 s"], 0, CPU));
-        for (name, unit, value, most) in [
-            ("31 queries", "ms", mean(values(&size.warm, &standard, 0, TIME)), None),
-            ("31 queries", BASELINE, mean(times(&size.warm)), Some(100.0 / 6.0)),
-            ("the worst of them", BASELINE, worst(times(&size.warm)), Some(50.0)),
-            ("31 queries, cold", BASELINE, mean(times(&size.cold)), None),
-            ("31 queries, cold, object store", BASELINE, mean(times(&size.remote_cold)), None),
-            ("metrics without rollups, CPU", BASELINE, mean(percents(&size.warm, SCANNED, CPU)), Some(25.0)),
-            ("`rate()` without rollups, CPU", "ns/span", scan.map(|ms| ms * 1e6 / size.spans), Some(12.0)),
-            ("five queries, CPU", "% of ClickHouse", mean(clickhouse(FIVE)), Some(50.0)),
-            ("the worst of them", "% of ClickHouse", worst(clickhouse(FIVE)), Some(100.0)),
-            ("the worst of all in SQL", "% of ClickHouse", worst(clickhouse(&in_sql)), Some(100.0)),
+    fn figures(&self, binary: usize, prefix: &str) -> Vec<Measured> {
+        let in_sql = || QUERIES.iter().filter(|query| query.sql.is_some());
+        let of = |phase, figure| move |query: &Query| self.value((phase, binary, query.name), figure);
+        let all = |phase, figure| in_sql().map(of(phase, figure)).collect::<Option<Vec<_>>>();
+        let mean = |values: Option<Vec<f64>>| Some(geometric_mean(values?.into_iter()));
+        let worst = |values: Option<Vec<f64>>| values?.into_iter().reduce(f64::max);
+        let ratio = |query: &Query| Some(of(Cold, CPU)(query)? / self.value((Clickhouse, OWN, query.name), CPU)?);
+        let needles = QUERIES.iter().filter(|query| query.name.ends_with("needle"));
+        let ingested = self.ingested[binary].as_ref();
+        let figures = [
+            ("spans", "", Some(self.spans)),
+            ("cold CPU", "ns/span", mean(all(Cold, CPU))),
+            ("to ClickHouse", "", mean(in_sql().map(ratio).collect())),
+            ("the worst to ClickHouse", "", worst(in_sql().map(ratio).collect())),
+            ("local disk", "s", mean(all(Cold, TIME)).map(|ms| ms / 1e3)),
+            ("object store", "s", mean(all(Remote, TIME)).map(|ms| ms / 1e3)),
+            ("sum of requests", "", in_sql().map(of(Remote, REQUESTS)).sum()),
+            ("sum of reads", "B/span", in_sql().map(of(Remote, BYTES)).sum()),
+            ("CPU without sidecars", "ns/span", mean(all(Scan, CPU))),
+            ("warm", "ms", mean(all(Warm, TIME))),
+            ("`compare()`, CPU", "ns/span", self.value((Cold, binary, "comparison"), CPU)),
+            ("the worst needle", "B/span", worst(needles.map(of(Remote, BYTES)).collect())),
+            ("ingest CPU", "us/span", ingested.map(|one| one.cpu_seconds * 1e6 / self.spans)),
+            ("peak RSS", "MiB", ingested.map(|one| one.peak_rss as f64 / MIB)),
+            ("bucket", "B/span", ingested.map(|one| one.bytes as f64 / self.spans)),
+        ];
+        let measured = figures.into_iter().filter_map(|(name, unit, value)| {
+            Some(Measured::new(format!("{prefix}{name}"), unit, value?))
+        });
+        measured.collect()
+    }
+
+    /// Each figure, followed by the baseline's and ClickHouse's where they have it.
+    fn table(&self, phase: Phase) -> Table {
+        let mut columns = Vec::new();
+        for (name, figure, in_sql) in [
+            ("CPU ns/span", CPU, phase == Cold),
+            ("ms", TIME, phase == Cold),
+            ("requests", REQUESTS, false),
+            ("B/span", BYTES, false),
         ] {
-            self.add(&format!("{}: {name}", size.name), unit, value, most);
+            columns.push((name, (phase, OWN), figure));
+            columns.push(("baseline", (phase, BASELINE), figure));
+            columns.extend(in_sql.then_some(("ClickHouse", (Clickhouse, OWN), figure)));
         }
-    }
-
-    fn add_growth(&mut self, small: &Size, main: &Size) {
-        for (name, names) in [
-            ("searches with a limit", LIMITED),
-            ("tags", TAGS),
-            ("`order=newest`", NEWEST),
-            ("metrics with rollups", ROLLED_UP),
-        ] {
-            let [above, below] = [main, small].map(|size| values(&size.warm, names, 0, TIME));
-            let name = format!("{} to {}: {name}", main.name, small.name);
-            self.add(
-                &name,
-                "worst time ratio",
-                worst(ratios(above, below)),
-                Some(2.0),
-            );
-        }
-    }
-
-    fn add_needles(&mut self, size: &Size) {
-        let name = format!("{}: cold needles, bytes read", size.name);
-        let percent = worst(percents(&size.remote_cold, NEEDLES, BYTES));
-        self.add(&name, "worst % of baseline", percent, Some(2.0));
-    }
-
-    #[rustfmt::skip]
-    fn add_ingest(&mut self, size: &Size) {
-        let of = |target: usize| size.ingested.get(target)?.as_ref();
-        let Some(own) = of(0) else { return };
-        let percent = |figure: fn(&Ingested) -> f64| Some(100.0 * figure(own) / figure(of(1)?));
-        for (name, unit, value, most) in [
-            ("ingest CPU", "us/span", Some(own.cpu_seconds * 1e6 / size.spans), None),
-            ("ingest CPU", "% of baseline", percent(|one| one.cpu_seconds), Some(50.0)),
-            ("peak RSS", "MiB", Some(own.peak_rss as f64 / MIB), Some(400.0)),
-            ("bucket size", "% of baseline", percent(|one| one.bytes as f64), Some(108.0)),
-        ] {
-            self.add(&format!("{}: {name}", size.name), unit, value, most);
+        columns.retain(|(_, of, _)| self.costs.keys().any(|key| (key.0, key.1) == *of));
+        let rows = QUERIES.iter().map(|query| TableRow {
+            name: query.name.to_owned(),
+            values: (columns.iter())
+                .map(|&(_, (phase, binary), figure)| {
+                    self.value((phase, binary, query.name), figure)
+                })
+                .collect(),
+            note: query.text.to_owned(),
+        });
+        let rows = rows.filter(|row| row.values.iter().any(Option::is_some));
+        let names = columns.iter().map(|(name, ..)| *name);
+        Table {
+            columns: std::iter::once("query").chain(names).collect(),
+            rows: rows.collect(),
         }
     }
 }
 
-/// `main` is the index of the size that most targets are for.
-pub fn summaries(sizes: &[Size], main: usize) -> Vec<Summary> {
-    let mut figures = Figures::default();
-    if let (Some(main_size), Some(largest)) = (sizes.get(main), sizes.last()) {
-        figures.add_queries(main_size);
-        (sizes[..main].iter()).for_each(|small| figures.add_growth(small, main_size));
-        figures.add_needles(largest);
-        (sizes[main..].iter()).for_each(|size| figures.add_ingest(size));
-    }
+/// The figures of all sizes but the last begin with the size's name.
+pub fn summaries(sizes: &[Size]) -> Vec<Summary> {
+    let mut figures = Vec::new();
     let mut tables = vec![("ingest".to_owned(), ingest_table(sizes))];
-    for size in sizes {
-        for (name, table) in [
-            ("warm, local disk", cost_table(&size.warm)),
-            ("cold, local disk", cost_table(&size.cold)),
-            ("cold, object store", cost_table(&size.remote_cold)),
-            ("warm, object store", cost_table(&size.remote_warm)),
-            (
-                "warm, beside ClickHouse",
-                clickhouse_table(&size.clickhouse),
-            ),
+    for (at, size) in sizes.iter().enumerate() {
+        let prefix = format!("{}: ", size.name);
+        let prefix = if at + 1 < sizes.len() { &prefix } else { "" };
+        let runs = (0..size.ingested.len()).map(|binary| size.figures(binary, prefix));
+        figures.extend(beside_baseline(runs.collect(), &AIMS));
+        for (name, phase) in [
+            ("cold, local disk", Cold),
+            ("cold, object store", Remote),
+            ("cold, without sidecars", Scan),
+            ("warm, local disk", Warm),
         ] {
-            tables.push((format!("{} spans, {name}", size.name), table));
+            tables.push((format!("{} spans, {name}", size.name), size.table(phase)));
         }
     }
     tables.retain(|(_, table)| !table.rows.is_empty());
@@ -159,14 +131,13 @@ pub fn summaries(sizes: &[Size], main: usize) -> Vec<Summary> {
         let summary = Summary::new(Scenario::Scale, &[Vec::new()]);
         summary.named(&format!("scale: {name}")).with_table(table)
     });
-    let mut summaries: Vec<Summary> = details.collect();
-    summaries.push(Summary::new(Scenario::Scale, &[figures.0]));
-    summaries
+    let main = Summary::new(Scenario::Scale, &[figures]);
+    details.chain([main]).collect()
 }
 
 fn ingest_table(sizes: &[Size]) -> Table {
     let rows = sizes.iter().flat_map(|size| {
-        let all = size.ingested.iter().zip(["", ", baseline"]);
+        let all = size.ingested.iter().zip(SUFFIXES);
         all.filter_map(|(one, suffix)| {
             let one = one.as_ref()?;
             let values = [
@@ -200,124 +171,57 @@ fn ingest_table(sizes: &[Size]) -> Table {
     }
 }
 
-fn cost_table(lines: &[Line]) -> Table {
-    let figures = [
-        ("ms", TIME),
-        ("CPU ms", CPU),
-        ("requests", REQUESTS),
-        ("KiB", BYTES),
-    ];
-    table(lines, &figures, "baseline")
-}
-
-fn clickhouse_table(lines: &[Line]) -> Table {
-    table(lines, &[("ms", TIME), ("CPU ms", CPU)], "ClickHouse")
-}
-
-/// Each figure, followed by the other target's.
-fn table(lines: &[Line], figures: &[(&'static str, Figure)], other: &'static str) -> Table {
-    let rows = lines.iter().map(|line| {
-        let cost = |target: usize| line.costs.get(target)?.as_ref();
-        let pairs = (figures.iter()).map(|(_, figure)| [cost(0).map(figure), cost(1).map(figure)]);
-        TableRow {
-            name: line.query.name.to_owned(),
-            values: pairs.flatten().collect(),
-            note: match line.query.kind {
-                Kind::Tags => String::new(),
-                _ => line.query.text.to_owned(),
-            },
-        }
-    });
-    let columns = figures.iter().flat_map(|(name, _)| [*name, other]);
-    Table {
-        columns: std::iter::once("query").chain(columns).collect(),
-        rows: rows.collect(),
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use super::super::list;
     use super::*;
     use crate::scenario::results::tests::page_with;
 
-    /// Each query costs `own`, and 100 on the other target; but the regex costs 60.
-    fn size(name: &str, own: f64) -> Size {
-        let cost = |value| {
-            Some(Cost {
-                ms: value,
-                cpu_ms: value,
-                requests: value,
-                kib: value,
-            })
-        };
-        let lines = list::all().map(|query| Line {
-            query,
-            costs: vec![
-                cost(if query.name == "regex" { 60.0 } else { own }),
-                cost(100.0),
-            ],
-        });
-        let lines: Vec<Line> = lines.collect();
+    /// Each query costs 12, and 24 in ClickHouse; but "errors" costs 3 there.
+    fn size() -> Size {
+        let mut costs = HashMap::new();
+        for phase in [Cold, Scan, Remote, Warm, Clickhouse] {
+            for query in QUERIES {
+                let ms = match (phase, query.name) {
+                    (Clickhouse, "errors") => 3.0,
+                    (Clickhouse, _) => 24.0,
+                    _ => 12.0,
+                };
+                let cost = Cost {
+                    ms,
+                    cpu_ms: ms,
+                    requests: 2.0,
+                    kib: 0.0,
+                };
+                assert!(costs.insert((phase, OWN, query.name), cost).is_none());
+            }
+        }
         let ingested = r#"{"program":1,"seconds":9,"cpu_seconds":12,"peak_rss":1048576,"blocks":3,"bytes":9,"data_bytes":8,"bytes_written":18}"#;
         Size {
-            name: name.into(),
+            name: "6M".into(),
             spans: 6e6,
-            ingested: vec![serde_json::from_str(ingested).ok(); 2],
-            warm: lines.clone(),
-            cold: lines.clone(),
-            remote_cold: lines.clone(),
-            remote_warm: lines.clone(),
-            clickhouse: lines,
+            ingested: vec![serde_json::from_str(ingested).ok()],
+            costs,
         }
     }
 
     #[test]
-    fn every_figure_without_a_baseline_reaches_the_page() {
-        let all = summaries(&[size("283k", 4.0), size("6M", 10.0), size("60M", 1.0)], 1);
+    fn every_figure_reaches_the_page() {
+        let all = summaries(&[size(), size()]);
         let (page, details) = page_with(&all);
-        let figures = all.last().map_or(&[][..], |summary| &summary.rows[..]);
-        let own = figures.iter().filter(|row| !row.unit.contains("baseline"));
-        let rows = page
-            .lines()
-            .filter(|line| line.contains("M: ") || line.contains("k: "));
-        assert_eq!((rows.count(), figures.len()), (own.count(), 23), "{page}");
-        for (name, unit, median, reached) in [
-            ("6M: the worst of them", "% of baseline", 60.0, Some(false)),
-            ("6M to 283k: tags", "worst time ratio", 2.5, Some(false)),
-            (
-                "60M: cold needles, bytes read",
-                "worst % of baseline",
-                1.0,
-                Some(true),
-            ),
-            ("6M: ingest CPU", "us/span", 2.0, None),
-            ("6M: ingest CPU", "% of baseline", 100.0, Some(false)),
-        ] {
-            let row = figures
-                .iter()
-                .find(|row| row.name == name && row.unit == unit);
-            let found = row.map(|row| ((row.median - median).abs() < 1e-6, row.reached()));
-            assert_eq!(found, Some((true, reached)), "{name}, {unit}");
+        for row in all.iter().flat_map(|one| &one.rows) {
+            assert!(page.contains(&format!("| {}", row.name)), "{}", row.name);
         }
-        assert!(page.contains("| 6M: ingest CPU, us/span | 2 |"), "{page}");
-        assert!(details.contains("## 6M spans, warm, beside ClickHouse\n"));
-        assert!(
-            details.contains("| regex | 60 | 100 | 60 | 100 |\n"),
-            "{details}"
-        );
+        assert!(page.contains("| to ClickHouse | 0.57 |"), "{page}");
+        assert!(page.contains("| the worst to ClickHouse | 4 |"), "{page}");
+        assert!(page.contains("| 6M: sum of requests | 34 |"), "{page}");
+        assert!(details.contains("| errors | 2 | 0.50 | 12 | 3 | 2 | 0 |\n"));
     }
 
     #[test]
     fn a_mean_of_some_queries_is_not_reported() {
-        let mut main = size("6M", 10.0);
-        main.warm.remove(0);
-        let all = summaries(&[main], 0);
-        let names: Vec<&str> = all
-            .iter()
-            .flat_map(|one| &one.rows)
-            .map(|row| &row.name[..])
-            .collect();
-        assert!(names.contains(&"6M: 31 queries, cold") && !names.contains(&"6M: 31 queries"));
+        let mut size = size();
+        size.costs.remove(&(Cold, OWN, "errors"));
+        let (page, _) = page_with(&summaries(&[size]));
+        assert!(page.contains("| warm") && !page.contains("ClickHouse"));
     }
 }

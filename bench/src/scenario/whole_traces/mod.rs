@@ -88,11 +88,7 @@ pub fn whole_traces(options: &Options) -> Result<Vec<Summary>, Error> {
         for &traces in &own.traces {
             for &ids in &own.traces_ids {
                 let (calls, subject, name) = fill(options, keep, traces, ids)?;
-                let parts = &options.scale.scale_queries;
-                let is_asked = |query: &&Query| {
-                    parts.is_empty() || parts.iter().any(|part| query.name.contains(part.as_str()))
-                };
-                let queries = QUERIES.iter().filter(is_asked);
+                let queries = QUERIES.iter().filter(|one| options.scale.asks(one.name));
                 let queries = queries.map(|query| (query, Expected::new(query, &calls)));
                 let queries: Vec<_> = queries.collect();
                 for &place in &own.traces_places {
@@ -156,7 +152,7 @@ fn measure(
     let latency = (place == Place::Remote).then_some(latency);
     let limit = options.whole_traces.traces_memory;
     let yaml = format!("memory: {{limit: {limit}MiB}}\n");
-    let mut server = Vivace::start_with(options, subject, latency, &yaml)?;
+    let mut server = Vivace::start(options, subject, latency, &yaml)?;
     let mut lines = Vec::new();
     for (query, expected) in queries {
         let mut runs = Vec::new();
