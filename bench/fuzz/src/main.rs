@@ -8,6 +8,7 @@ mod blocks;
 mod formats;
 mod languages;
 mod otlp;
+mod projection;
 
 // The generators of other crates' tests, under the names by which they refer to each other.
 #[allow(dead_code, reason = "the tests use the rest")]
@@ -34,7 +35,7 @@ type Corpus = Vec<Vec<u8>>;
 /// Its name, what makes its first inputs from a random number, and what panics if an input breaks a property.
 type Target = (&'static str, fn(u64) -> Corpus, fn(&[u8]));
 
-const TARGETS: [Target; 8] = [
+const TARGETS: [Target; 9] = [
     ("otlp_protobuf", otlp::protobuf_corpus, otlp::protobuf),
     ("otlp_json", otlp::json_corpus, otlp::json),
     ("jaeger", formats::jaeger_corpus, formats::jaeger),
@@ -43,6 +44,7 @@ const TARGETS: [Target; 8] = [
     ("ottl", languages::ottl_corpus, languages::ottl),
     ("parquet_footer", blocks::footer_corpus, blocks::footer),
     ("parquet_pages", blocks::pages_corpus, blocks::pages),
+    ("projection", projection::corpus, projection::segment),
 ];
 
 static TARGET: LazyLock<Target> = LazyLock::new(|| {

@@ -7,6 +7,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use vivace_block::BlockMeta;
 use vivace_shards::memory::{self, Reservation};
 use vivace_shards::time::{Instant, timeout};
+use vivace_sidecar::projection::ProjectionOptions;
 
 use crate::limits::{
     FETCHED_BYTES, MEMORY_FACTOR, MEMORY_PATIENCE, MERGE_BYTES, MERGE_MOST_BYTES, SLOT_TIMEOUT,
@@ -52,7 +53,9 @@ fn merge_bytes(metas: &[BlockMeta], budget: u64) -> u64 {
     let batches = 3 * vivace_block_writer::compactor::limits::BATCHES_BYTES as u64;
     let (bytes, most) = (input_bytes(metas), held.clamp(batches, MERGE_MOST_BYTES));
     let estimate = bytes.min(FETCHED_BYTES) + bytes.saturating_mul(MEMORY_FACTOR).min(most);
-    estimate.min(budget / 3)
+    // The sidecar is built afterwards, under the same reservation.
+    let sidecar = estimate / 2 + ProjectionOptions::for_memory(budget).peak_bytes(bytes);
+    estimate.max(sidecar).min(budget / 3)
 }
 
 /// An estimate of the memory for searching a block chunk by chunk.
@@ -130,7 +133,7 @@ mod tests {
             let meta = BlockMeta::from_json(json.as_bytes()).unwrap();
             merge_bytes(&vec![meta; inputs], budget << 20) >> 20
         };
-        assert_eq!([mib(4, 1, 1024), mib(4, 1000, 1024)], [172, 176]);
+        assert_eq!([mib(4, 1, 1024), mib(4, 1000, 1024)], [172, 184]);
         assert_eq!([mib(21, 1, 1024), mib(21, 1, 256)], [259, 85]);
         // The first of two row groups may hold nearly the whole block.
         assert_eq!(mib(14, 2, 1024), 32 + 80 + 14 * 14);

@@ -11,6 +11,7 @@ use vivace_block::keys::{BlockObject, block_object};
 use vivace_columns::Room;
 use vivace_shards::memory::{self, Charge, Kind};
 use vivace_sidecar::ObjectSink;
+use vivace_sidecar::projection::ProjectionOptions;
 use vivace_storage::Storage;
 
 use crate::compact::File;
@@ -22,7 +23,17 @@ impl Worker {
         let storage = &self.context.storage;
         let (data, mut sink) = (File::new(storage, meta), Objects { storage, meta });
         let room = Rc::new(Charged(RefCell::new(memory::charge(0, Kind::Job))));
-        match vivace_sidecar::build(meta, &data, &mut sink, room, vivace_shards::breathe).await {
+        let projection = ProjectionOptions::for_memory(memory::limit());
+        match vivace_sidecar::build(
+            meta,
+            &data,
+            &mut sink,
+            projection,
+            room,
+            vivace_shards::breathe,
+        )
+        .await
+        {
             Ok(built) => {
                 self.metrics.sidecars.inc();
                 self.metrics.sidecar_bytes.inc_by(built.bytes);

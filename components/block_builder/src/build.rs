@@ -13,6 +13,7 @@ use vivace_shards::{Class, spawn};
 
 use crate::error::Error;
 use crate::limits::WRITE_BYTES;
+use crate::sidecar::SidecarObject;
 
 /// A finished block that is not uploaded yet: `data.parquet` in a file, the small objects in memory. The file goes
 /// when [`LocalBlock::remove`] is called or the block is dropped; after a crash, at the next start.
@@ -22,7 +23,7 @@ pub(crate) struct LocalBlock {
     pub file: File,
     pub built: Built,
     /// The objects of its sidecar by number, in upload order.
-    pub sidecar: Vec<(u32, Bytes)>,
+    pub sidecar: Vec<(u32, SidecarObject)>,
 }
 
 impl LocalBlock {

@@ -9,6 +9,9 @@ use bytes::Bytes;
 use vivace_block_reader::Ranges;
 use vivace_columns::OwnLimit;
 use vivace_shards::disk::File;
+use vivace_sidecar::ObjectSink;
+use vivace_sidecar::limits::OBJECT_BYTES;
+use vivace_sidecar::projection::ProjectionOptions;
 
 use crate::build::LocalBlock;
 use crate::metrics::Metrics;
@@ -19,14 +22,20 @@ const FILE_READ_BYTES: u64 = 16 << 10;
 /// The objects of the block's sidecar in upload order; none if it cannot be built, which does not fail the block.
 ///
 /// It runs within the section's memory charge, after the block's batches and column buffers have been dropped.
-pub(crate) async fn build(local: &LocalBlock, metrics: &Metrics) -> Vec<(u32, Bytes)> {
-    let (meta, data, mut objects) = (&local.built.meta, Data(&local.file), Vec::new());
+pub(crate) async fn build(local: &LocalBlock, metrics: &Metrics) -> Vec<(u32, SidecarObject)> {
+    let (meta, data) = (&local.built.meta, Data(&local.file));
+    let mut spool = Spool {
+        file: &local.file,
+        end: meta.size,
+        objects: Vec::new(),
+    };
+    let projection = ProjectionOptions::for_memory(vivace_shards::memory::limit());
     let (room, pause) = (Rc::new(OwnLimit), vivace_shards::breathe);
-    match vivace_sidecar::build(meta, &data, &mut objects, room, pause).await {
+    match vivace_sidecar::build(meta, &data, &mut spool, projection, room, pause).await {
         Ok(built) => {
             metrics.sidecars.inc();
             metrics.sidecar_bytes.inc_by(built.bytes);
-            objects
+            spool.objects
         }
         Err(error) => {
             metrics.sidecar_failures.inc();
@@ -34,6 +43,42 @@ pub(crate) async fn build(local: &LocalBlock, metrics: &Metrics) -> Vec<(u32, By
             tracing::warn!(tenant, %block, %error, "failed to build a sidecar; the block is stored without one");
             Vec::new()
         }
+    }
+}
+
+/// An object of a sidecar that waits for its upload.
+pub(crate) enum SidecarObject {
+    InMemory(Bytes),
+    /// A range of the block's file, behind `data.parquet`.
+    InFile(Range<u64>),
+}
+
+/// Moves large objects to the block's file, so that memory does not grow with the block.
+struct Spool<'f> {
+    file: &'f File,
+    end: u64,
+    objects: Vec<(u32, SidecarObject)>,
+}
+
+#[async_trait(?Send)]
+impl ObjectSink for Spool<'_> {
+    async fn put(&mut self, number: u32, bytes: Bytes) -> io::Result<()> {
+        let range = self.end..self.end + bytes.len() as u64;
+        // A full disk must not cost the block its sidecar.
+        let object = if bytes.len() >= OBJECT_BYTES
+            && self
+                .file
+                .write_at(range.start, vec![bytes.clone()])
+                .await
+                .is_ok()
+        {
+            self.end = range.end;
+            SidecarObject::InFile(range)
+        } else {
+            SidecarObject::InMemory(bytes)
+        };
+        self.objects.push((number, object));
+        Ok(())
     }
 }
 

@@ -7,25 +7,13 @@ use vivace_storage::Storage;
 
 use crate::build::LocalBlock;
 use crate::limits::UPLOAD_CHUNK_BYTES;
+use crate::sidecar::SidecarObject;
 
 /// Writes data, bloom filter, index and sidecar, in this order.
 pub(crate) async fn upload(bucket: &Storage, local: &LocalBlock) -> Result<(), BoxError> {
     let meta: &BlockMeta = &local.built.meta;
     let key = |object| block_object(&meta.tenant_id, meta.block_id, object);
-    let data = key(BlockObject::Data);
-    let mut stream = bucket.upload(&data)?;
-    let mut sent = 0;
-    while sent < meta.size {
-        let wanted = (meta.size - sent).min(UPLOAD_CHUNK_BYTES as u64) as usize;
-        let chunk = local.file.read_at(sent, wanted).await?;
-        if chunk.len() < wanted {
-            let path = local.path.display();
-            return Err(format!("{path} was truncated: expected {} bytes", meta.size).into());
-        }
-        sent += chunk.len() as u64;
-        stream.write(chunk).await?;
-    }
-    stream.finish().await?;
+    upload_range(bucket, &key(BlockObject::Data), local, 0..meta.size).await?;
     for (number, shard) in (0..).zip(&local.built.blooms) {
         bucket
             .put(&key(BlockObject::Bloom(number)), shard.clone())
@@ -39,7 +27,34 @@ pub(crate) async fn upload(bucket: &Storage, local: &LocalBlock) -> Result<(), B
     }
     for (number, object) in &local.sidecar {
         let key = key(BlockObject::Sidecar(*number));
-        bucket.put(&key, object.clone()).await?;
+        match object {
+            SidecarObject::InMemory(bytes) => bucket.put(&key, bytes.clone()).await?,
+            SidecarObject::InFile(range) => {
+                upload_range(bucket, &key, local, range.clone()).await?
+            }
+        }
     }
+    Ok(())
+}
+
+/// Streams a range of the block's file into an object.
+async fn upload_range(
+    bucket: &Storage,
+    key: &str,
+    local: &LocalBlock,
+    range: std::ops::Range<u64>,
+) -> Result<(), BoxError> {
+    let (mut stream, mut next) = (bucket.upload(key)?, range.start);
+    while next < range.end {
+        let wanted = (range.end - next).min(UPLOAD_CHUNK_BYTES as u64) as usize;
+        let chunk = local.file.read_at(next, wanted).await?;
+        if chunk.len() < wanted {
+            let path = local.path.display();
+            return Err(format!("{path} was truncated: expected {} bytes", range.end).into());
+        }
+        next += chunk.len() as u64;
+        stream.write(chunk).await?;
+    }
+    stream.finish().await?;
     Ok(())
 }

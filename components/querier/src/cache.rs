@@ -80,14 +80,18 @@ pub(crate) type PartKey = (Arc<str>, Uuid, PartOf);
 #[derive(Clone)]
 pub(crate) struct PartBytes;
 impl Weighter<PartKey, KeptPart> for PartBytes {
-    fn weight(&self, _: &PartKey, part: &KeptPart) -> u64 {
+    fn weight(&self, (_, _, name): &PartKey, part: &KeptPart) -> u64 {
+        let name_bytes = match name {
+            PartOf::Chunk(_, _, PartName::Table(_, Some(owners))) => size_of_val(&owners[..]),
+            _ => 0,
+        };
         let bytes = match part {
             KeptPart::Chunk(part) => part.memory_bytes(),
             KeptPart::Page(page) => page.memory_bytes(),
             KeptPart::Derived(_, bytes) => *bytes,
             KeptPart::Sidecar(cached) => cached.as_ref().map_or(0, |(_, bytes)| *bytes),
         };
-        bytes as u64 + ENTRY_BYTES
+        (name_bytes + bytes) as u64 + ENTRY_BYTES
     }
 }
 

@@ -177,3 +177,18 @@ pub const ID_HOT_SHARE: f64 = 0.97;
 
 /// A trace is large if its part in a block takes more than one in so many bytes of the memory budget.
 pub const LARGE_ROW_SHARE: u64 = 32;
+
+/// Rows that the projection has found are read together if at most so many spans lie between them. A chunk with more such ranges is
+/// read whole.
+pub const MATCH_GAP_SPANS: u64 = 16_384;
+pub const MATCH_RANGES_PER_CHUNK: usize = 4;
+
+/// A rollup's exemplars take a long scan if fewer spans than this count, in a block of more traces than this. The projection is
+/// cheaper then.
+pub const ROLLUP_MIN_SPANS: u64 = 16_384;
+
+/// Reads of a projection are merged across gaps of at most this size.
+pub const PROJECTION_GAP_BYTES: u64 = 64 << 10;
+
+/// Segments of one job whose heads and directories are read at once.
+pub const SEGMENTS_AT_ONCE: usize = 8;

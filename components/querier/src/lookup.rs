@@ -23,6 +23,7 @@ use vivace_limits::Throttle;
 use vivace_messages::{FragmentSink, Origin, TraceSourceError, block_error};
 use vivace_model::TraceId;
 use vivace_protocol::internal::{BlockLookup, Caller, FromBlocks, Gap, Gaps};
+use vivace_protocol::internal::{Cost, ScanReason};
 use vivace_protocol::trace::Fragment;
 use vivace_shards::memory::{Charge, Kind, try_charge};
 use vivace_shards::time::Instant;
@@ -295,6 +296,19 @@ impl Querier {
 
     pub(crate) fn count_rollup_job(&self) {
         self.inner.metrics.rollup_jobs.inc();
+    }
+
+    pub(crate) fn count_projection_job(&self) {
+        self.inner.metrics.projection_jobs.inc();
+    }
+
+    pub(crate) fn count_scan(&self, reason: ScanReason, cost: &mut Cost) {
+        self.inner
+            .metrics
+            .scan_jobs
+            .with_label_values(&[reason.name()])
+            .inc();
+        cost.sources.add_scan(reason);
     }
 
     pub(crate) fn count_pruned(&self, jobs: u64, row_groups: usize) {

@@ -16,6 +16,8 @@ pub(crate) struct Metrics {
     pub pruned_jobs: IntCounter,
     pub pruned_row_groups: IntCounter,
     pub rollup_jobs: IntCounter,
+    pub projection_jobs: IntCounter,
+    pub scan_jobs: IntCounterVec,
     pub sidecar: IntCounterVec,
 }
 
@@ -65,6 +67,15 @@ impl Metrics {
             rollup_jobs: counter(
                 "vivace_querier_rollup_jobs_total",
                 "Metrics query jobs that were answered from their block's rollup instead of a scan.",
+            ),
+            projection_jobs: counter(
+                "vivace_querier_projection_jobs_total",
+                "Query jobs that read their block's projection instead of scanning it.",
+            ),
+            scan_jobs: counter_vec(
+                "vivace_querier_scan_jobs_total",
+                "Query jobs that could use neither the rollup nor the projection of their block, by reason.",
+                &["reason"],
             ),
             pruned_jobs: counter(
                 "vivace_querier_pruned_jobs_total",

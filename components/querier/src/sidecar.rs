@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 use uuid::Uuid;
@@ -15,9 +16,11 @@ use vivace_boxed::boxed;
 use vivace_protocol::internal::Cost;
 use vivace_shards::memory::{Kind, try_charge};
 use vivace_shards::time::{Instant, timeout};
+use vivace_sidecar::projection::SectionReader;
 use vivace_sidecar::{Damaged, Decode, Directory, Entry, SectionId};
 
 use crate::cache::{KeptPart, PartOf};
+use crate::limits::PROJECTION_GAP_BYTES;
 use crate::limits::{FAILED_SIDECARS, SIDECAR_BACKOFF, SIDECAR_TIMEOUT, SIDECARS_AT_ONCE};
 use crate::lookup::Querier;
 use crate::{ObjectPart, ObjectReadError};
@@ -206,6 +209,28 @@ impl Sidecar<'_> {
             .reader
             .read(entry.object, ObjectPart::SidecarPages(stored));
         Ok(entry.verified(aligned, &stored.await?)?)
+    }
+}
+
+#[async_trait(?Send)]
+impl SectionReader for Sidecar<'_> {
+    fn gap_bytes(&self) -> u64 {
+        self.reader
+            .querier
+            .blocks()
+            .request_bytes()
+            .min(PROJECTION_GAP_BYTES)
+    }
+
+    async fn read(&self, section: SectionId, ranges: &[Range<u64>]) -> Option<Vec<Bytes>> {
+        let reads = ranges
+            .iter()
+            .map(|range| self.range(section, range.clone()));
+        let responses: Vec<_> = stream::iter(reads)
+            .buffered(SIDECARS_AT_ONCE)
+            .collect()
+            .await;
+        responses.into_iter().collect()
     }
 }
 

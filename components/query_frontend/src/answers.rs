@@ -33,7 +33,7 @@ type Answered = Result<(Response, Progress), QueryError>;
 fn reported(question: &Question, progress: &Progress) -> Progress {
     let mut progress = progress.clone();
     match question.wants_all_stats() {
-        true => progress.details = QueryStats::current().metrics(),
+        true => progress.details = QueryStats::current().metrics(&progress.cost),
         false => (progress.cost.reads, progress.cost.read_bytes) = (0, 0),
     }
     progress

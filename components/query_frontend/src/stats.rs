@@ -8,6 +8,7 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
+use vivace_protocol::internal::Cost;
 use vivace_shards::time::Instant;
 
 thread_local! {
@@ -73,7 +74,7 @@ impl QueryStats {
     }
 
     /// As `additionalMetrics`. The value of a strategy is its position.
-    pub(crate) fn metrics(&self) -> BTreeMap<String, i64> {
+    pub(crate) fn metrics(&self, cost: &Cost) -> BTreeMap<String, i64> {
         let mut all = BTreeMap::new();
         for (name, phase) in ["liveData", "blocks", "joins"]
             .into_iter()
@@ -82,6 +83,20 @@ impl QueryStats {
             all.insert(format!("{name}Nanos"), phase.time.as_nanos() as i64);
             all.insert(format!("{name}Bytes"), phase.bytes as i64);
         }
+        let sources = &cost.sources;
+        for (name, spans) in [
+            ("rollupSpans", sources.rollup_spans),
+            ("projectionSpans", sources.projection_spans),
+            ("scannedSpans", cost.scanned_spans()),
+        ] {
+            all.insert(name.into(), spans as i64);
+        }
+        all.extend(
+            sources
+                .scan_reasons()
+                .iter()
+                .map(|reason| (format!("scanReason.{reason}"), 1)),
+        );
         for (position, strategy) in (1..).zip(&*self.strategies.borrow()) {
             all.insert(format!("strategy.{strategy}"), position);
         }

@@ -22,7 +22,7 @@ pub use error::{Corrupt, Malformed, ReadError};
 pub use fetch::Fetched;
 pub use find::FoundTrace;
 pub use kept::{KeptPage, KeptPages};
-pub use open::{Chunk, Leaf, OldColumn, OpenBlock, PageAt, Part, RowGroup};
+pub use open::{Chunk, Leaf, OldColumn, OpenBlock, PageAt, Part, RowGroup, decode_id_page};
 pub use page::{Codec, ColumnPage, DefLevels, RepLevels, Wanted};
 pub use ranges::Ranges;
 pub use row::{Group, Pick};

@@ -28,6 +28,12 @@ pub struct ByteArrays {
 }
 
 impl ByteArrays {
+    /// The inverse of `concatenated`. None: the ends do not ascend within the data.
+    pub fn from_concatenated(data: Vec<u8>, ends: Vec<u32>) -> Option<Self> {
+        let is_valid = ends.is_sorted() && ends.last().map_or(0, |end| *end as usize) == data.len();
+        is_valid.then_some(Self { ends, data })
+    }
+
     pub fn len(&self) -> usize {
         self.ends.len()
     }

@@ -56,6 +56,62 @@ impl Bitmap {
         }
     }
 
+    /// The places of dictionary codes that are equal to one.
+    pub(crate) fn equal_codes(codes: &[u32], wanted: u32) -> Self {
+        Self {
+            words: vivace_simd::equal_codes(codes, wanted),
+            len: codes.len() as u32,
+        }
+    }
+
+    /// Returns its numbers, ascending.
+    pub(crate) fn to_vec(&self) -> Vec<u32> {
+        /// So many are written whether or not the word has them, since a branch for each would go at random.
+        const AT_ONCE: usize = 8;
+        vivace_simd::wide(
+            #[inline(always)]
+            || {
+                let (mut all, mut end) = (vec![0; self.count() as usize + AT_ONCE], 0);
+                for (first, &word) in (0_u32..).step_by(64).zip(&self.words) {
+                    let (mut rest, mut next) = (word, end);
+                    end += word.count_ones() as usize;
+                    while next < end {
+                        for place in &mut all[next..next + AT_ONCE] {
+                            *place = first + rest.trailing_zeros();
+                            rest &= rest.wrapping_sub(1);
+                        }
+                        next += AT_ONCE;
+                    }
+                }
+                all.truncate(end);
+                all
+            },
+        )
+    }
+
+    /// Replaces each number by how many of the set are below it, or not above it if `is_inclusive`.
+    pub(crate) fn rank_all(&self, numbers: &mut [u32], is_inclusive: bool) {
+        vivace_simd::wide(
+            #[inline(always)]
+            || {
+                let (mut ranks, mut count) = (vec![0; self.words.len()], 0);
+                for (rank, word) in ranks.iter_mut().zip(&self.words) {
+                    *rank = count;
+                    count += word.count_ones();
+                }
+                for number in numbers {
+                    let end = *number as usize + usize::from(is_inclusive);
+                    *number = match (self.words.get(end / 64), ranks.get(end / 64)) {
+                        (Some(word), Some(rank)) => {
+                            rank + (word & ((1 << (end % 64)) - 1)).count_ones()
+                        }
+                        _ => count,
+                    };
+                }
+            },
+        );
+    }
+
     /// The places of those numbers that are in the set.
     pub fn look_up(&self, numbers: &[u32]) -> Self {
         Self {

@@ -239,7 +239,7 @@ pub fn is_told(kind: CellKind, bits: u64) -> bool {
 }
 
 /// The words of an array among those of all.
-pub(crate) fn words_of(elements: &[u64], bits: u64) -> &[u64] {
+pub fn words_of(elements: &[u64], bits: u64) -> &[u64] {
     let start = (bits & 0xffff_ffff) as usize;
     let range = start..start + (bits >> 32) as usize;
     elements.get(range).unwrap_or_default()

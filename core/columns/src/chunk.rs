@@ -23,6 +23,17 @@ pub struct ServiceStats {
 /// Gets a column without its bits and the number of its cells, and returns the arguments of `Cells::between`, if there are any.
 pub type RangeOf<'f> = &'f dyn Fn(&Cells, usize) -> Option<(u64, u64)>;
 
+/// How the spans of a chunk are arranged.
+#[derive(Clone, Copy)]
+pub enum SpanOrder<'c> {
+    /// Trace after trace, by ascending ID.
+    ByTrace,
+    /// Each span is a trace of its own in the shape. Trace IDs may repeat, and have no order.
+    Flat,
+    /// Like `Flat`, without usable trace IDs. This has the row of each span's trace in its block; rows sort as IDs do.
+    FlatWithRows(&'c [u32]),
+}
+
 /// Whole traces, or fragments of traces, of one `SpanBatch` or of some rows of a row group.
 ///
 /// Columns are loaded first, by name and together, so that few reads are needed, and looked at afterwards without waiting. What was
@@ -35,6 +46,10 @@ pub trait Chunk {
     }
 
     fn shape(&self) -> &Shape;
+
+    fn order(&self) -> SpanOrder<'_> {
+        SpanOrder::ByTrace
+    }
 
     /// Loads columns that are not there yet. Only traces in `keep` will be looked at (None: all of them); cells of others may be
     /// missing or wrong. A column that was loaded for fewer traces is not loaded again: pass ever smaller sets.
@@ -93,6 +108,15 @@ pub trait Chunk {
 
     /// Attributes of a level without those of `named`. Level is not `Trace`; `keep` as of `load`.
     async fn load_table(&mut self, level: Level, keep: Option<&Bitmap>) -> Result<(), LoadError>;
+
+    /// Like `load_table`, where only the attributes of some spans, or of their resources or scopes, will be looked at.
+    async fn load_selected_table(
+        &mut self,
+        level: Level,
+        _spans: &Bitmap,
+    ) -> Result<(), LoadError> {
+        self.load_table(level, None).await
+    }
 
     /// A loaded table.
     fn table(&self, level: Level) -> Option<&AttributeTable>;

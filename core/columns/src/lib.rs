@@ -8,6 +8,7 @@ mod column;
 mod group;
 mod joined;
 mod of_parent;
+mod outline;
 mod reader;
 mod recode;
 mod selection;
@@ -19,15 +20,17 @@ mod tree;
 
 pub use batch::BatchChunk;
 pub use bitmap::Bitmap;
-pub use cells::{CellKind, Cells, Kinds, array_bits, elements_of, is_told, known_kind};
-pub use chunk::{Chunk, RangeOf, ServiceStats};
+pub use cells::{CellKind, Cells, Kinds, array_bits, elements_of, is_told, known_kind, words_of};
+pub use chunk::{Chunk, RangeOf, ServiceStats, SpanOrder};
 pub use column::{Column, Level};
 pub use group::{
     ChunkMemory, GroupChunk, LoadError, NoParts, OwnLimit, PartName, Room, SharedPart, SharedParts,
     dictionary_values, first_rows, plan_rows, spans_in,
 };
 pub use joined::{JoinedChunk, Joining, Looked, in_both};
+pub use outline::{Outline, Possible};
 pub use reader::{FieldReader, ValueAt, kind, status};
+pub use recode::Pool;
 pub use selection::Selection;
 pub use shape::{Members, Shape, leading};
 pub use strings::Strings;

@@ -16,7 +16,7 @@ const CELLS_PER_PAUSE: usize = 8192;
 
 /// What the bits of cells refer to, in the making.
 #[derive(Default)]
-pub(crate) struct Pool {
+pub struct Pool {
     strings: ByteArrays,
     numbers: HashTable<u32>,
     state: RandomState,
@@ -42,6 +42,19 @@ impl Pool {
             strings.len() as u32 - 1
         };
         *entry.or_insert_with(add).get()
+    }
+
+    /// Returns the distinct strings so far, by their numbers.
+    pub fn strings(&self) -> &ByteArrays {
+        &self.strings
+    }
+
+    /// Returns the number of a string without adding it.
+    pub fn find(&self, text: &[u8]) -> Option<u32> {
+        let is_equal = |number: &u32| self.strings.get(*number as usize) == Some(text);
+        self.numbers
+            .find(self.state.hash_one(text), is_equal)
+            .copied()
     }
 
     pub fn memory_bytes(&self) -> usize {

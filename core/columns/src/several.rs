@@ -104,7 +104,7 @@ impl Rows {
             return;
         };
         if kind == CellKind::Nil {
-            return;
+            return self.table.hidden.push((owner, key));
         }
         let table = &mut self.table;
         if let Some(row) = last.checked_sub(1)

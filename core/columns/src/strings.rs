@@ -52,7 +52,8 @@ impl Strings {
         Self(Source::Plain(values))
     }
 
-    pub(crate) fn of_distinct(values: ByteArrays) -> Self {
+    /// Numbers are positions, and no two strings are equal.
+    pub fn of_distinct(values: ByteArrays) -> Self {
         Self(Source::Distinct(Arc::new(values)))
     }
 

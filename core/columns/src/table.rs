@@ -20,12 +20,15 @@ pub struct AttributeTable {
     pub bits: Vec<u64>,
     pub elements: Vec<u64>,
     pub strings: Strings,
+    /// Owner and key of each attribute in a block that was left out for its type, by ascending owner.
+    pub hidden: Vec<(u32, u32)>,
 }
 
 impl AttributeTable {
     /// What it takes in memory, strings not counted.
     pub(crate) fn memory_bytes(&self) -> usize {
-        let numbers = (self.owners.capacity() + self.keys.capacity()) * 4;
+        let numbers =
+            (self.owners.capacity() + self.keys.capacity() + 2 * self.hidden.capacity()) * 4;
         numbers + self.kinds.capacity() + (self.bits.capacity() + self.elements.capacity()) * 8
     }
 

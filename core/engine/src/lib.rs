@@ -17,7 +17,7 @@ mod value;
 pub use answer::{AnswerOptions, answer};
 pub use dedicated::Dedicated;
 pub use error::{EngineError, PlanError, QueryError};
-pub use filter::{Compiler, Filter, select};
+pub use filter::{Compiler, Filter, Outlines, select};
 pub use keep::{Keep, traces_of};
 pub use order::{Order, SortPosition};
 pub use pipeline::{MatchedFilters, Matches, Part, Plan, Scope, Spanset, find};

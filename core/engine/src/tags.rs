@@ -284,7 +284,9 @@ pub async fn tag_values(
     let chosen = chosen(chunk, filters, among, pause).await?;
     let mut whole = parts.clone();
     whole.negate();
-    if let Some(chosen) = &chosen {
+    if let Some(chosen) = &chosen
+        && !parts.is_empty()
+    {
         parts.and(&traces_of(chunk.shape(), &chosen.spans));
     }
     if chosen

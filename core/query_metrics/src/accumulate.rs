@@ -284,6 +284,22 @@ impl<T: Slot> Window<T> {
     }
 }
 
+impl Window<Count> {
+    /// Counts the spans of a batch that has one group. False: some had no room.
+    pub(crate) fn add_all(&mut self, intervals: &[u32], weights: &[f64], room: &mut Room) -> bool {
+        let (mut first, mut slots, mut fits) = (self.first, &mut self.slots[..], true);
+        for (&interval, &weight) in intervals.iter().zip(weights) {
+            if let Some(count) = slots.get_mut(interval.wrapping_sub(first) as usize) {
+                count.0 += weight;
+            } else {
+                fits &= self.add(interval, Count(weight), room);
+                (first, slots) = (self.first, &mut self.slots[..]);
+            }
+        }
+        fits
+    }
+}
+
 /// Windows by power of two: counts by the numbers that `quantile` has, or tiles by octave.
 #[derive(Clone, Debug)]
 pub(crate) struct Buckets<T> {

@@ -108,6 +108,10 @@ impl<'c> FieldCodes<'c> {
         self.known.values.len()
     }
 
+    pub(crate) fn is_constant(&self, spans: &[u32]) -> bool {
+        self.cursor.is_constant(spans)
+    }
+
     /// The codes of a batch of spans.
     pub(crate) fn codes(&mut self, spans: &[u32], selection: &Selection, codes: &mut Vec<u32>) {
         codes.clear();

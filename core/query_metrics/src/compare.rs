@@ -1,10 +1,12 @@
 //! Counts of every attribute's values on two sides (traceql.md §7.7).
 
 use std::cmp::Reverse;
+use std::hash::BuildHasher;
 use std::sync::Arc;
 
 use foldhash::fast::RandomState;
 use hashbrown::HashMap;
+use hashbrown::HashTable;
 use vivace_traceql::{Field, Intrinsic, MetricsFunction, Static};
 
 use crate::accumulate::{Count, Room, Slot as _, Window};
@@ -30,6 +32,7 @@ pub(crate) struct Comparison {
     top: usize,
     pub(crate) attributes: Vec<AttributeCounts>,
     index: HashMap<Arc<str>, u32, RandomState>,
+    hasher: RandomState,
     /// Values of all attributes.
     values: usize,
     /// There were too many attributes.
@@ -46,7 +49,8 @@ pub(crate) struct AttributeCounts {
     /// Spans that have it.
     pub(crate) totals: Sides,
     pub(crate) values: Vec<(Static, Sides)>,
-    index: HashMap<ValueKey, u32, RandomState>,
+    /// The hash and the position of each value.
+    index: HashTable<(u32, u32)>,
 }
 
 impl Comparison {
@@ -87,7 +91,7 @@ impl Comparison {
             name: name.clone(),
             totals: Sides::default(),
             values: Vec::new(),
-            index: HashMap::default(),
+            index: HashTable::new(),
         });
         self.index.insert(name.clone(), number);
         Some(number)
@@ -99,7 +103,14 @@ impl Comparison {
             return u32::MAX;
         };
         let next = counts.values.len() as u32;
-        let number = *counts.index.entry(ValueKey(value.clone())).or_insert(next);
+        let value = ValueKey(value);
+        let (hash, ValueKey(value)) = (self.hasher.hash_one(&value) as u32, value);
+        let is_equal =
+            |known: &(u32, u32)| known.0 == hash && counts.values[known.1 as usize].0 == value;
+        let entry = counts
+            .index
+            .entry(spread(hash), is_equal, |known| spread(known.0));
+        let number = entry.or_insert((hash, next)).get().1;
         if number == next {
             counts.values.push((value, Sides::default()));
             self.values += 1;
@@ -139,8 +150,12 @@ impl Comparison {
                 let number = self.value(attribute, value);
                 let mine = self.attributes.get_mut(attribute as usize);
                 let mine = mine.and_then(|mine| mine.values.get_mut(number as usize));
-                if let Some((_, mine)) = mine {
-                    fits &= merge_sides(mine, &sides, room);
+                match mine {
+                    Some((_, mine)) if points(mine) == 0 && room.take(points(&sides)) => {
+                        *mine = sides
+                    }
+                    Some((_, mine)) => fits &= merge_sides(mine, &sides, room),
+                    None => {}
                 }
             }
             if let Some(mine) = self.attributes.get_mut(attribute as usize) {
@@ -178,17 +193,26 @@ impl Comparison {
     /// What it takes in memory, about.
     pub(crate) fn memory_bytes(&self) -> usize {
         const VALUE_BYTES: usize = 200;
-        let points: usize = self
-            .attributes
-            .iter()
-            .map(|counts| {
-                let values = counts.values.iter().map(|(_, sides)| sides);
-                let all = values.chain([&counts.totals]).flatten();
-                all.map(Window::points).sum::<usize>()
-            })
-            .sum();
+        /// Of many values, about so many stand for all: this is asked after every chunk.
+        const SAMPLED: usize = 64;
+        let of_attribute = |counts: &AttributeCounts| {
+            let step = (counts.values.len() / SAMPLED).max(1);
+            let sampled = counts
+                .values
+                .iter()
+                .rev()
+                .step_by(step)
+                .map(|(_, sides)| points(sides));
+            sampled.sum::<usize>() * step + points(&counts.totals)
+        };
+        let points: usize = self.attributes.iter().map(of_attribute).sum();
         self.values * VALUE_BYTES + points * size_of::<Count>()
     }
+}
+
+/// A table uses the highest and the lowest bits of a hash.
+fn spread(hash: u32) -> u64 {
+    u64::from(hash) << 32 | u64::from(hash)
 }
 
 fn merge_sides(mine: &mut Sides, theirs: &Sides, room: &mut Room) -> bool {
@@ -196,6 +220,10 @@ fn merge_sides(mine: &mut Sides, theirs: &Sides, room: &mut Room) -> bool {
     sides.fold(true, |fits, (mine, theirs)| {
         mine.merge(theirs, room) && fits
     })
+}
+
+fn points(sides: &Sides) -> usize {
+    sides.iter().map(Window::points).sum()
 }
 
 fn sum(side: &Window<Count>) -> f64 {
@@ -233,9 +261,15 @@ impl AttributeCounts {
             .map(|(value, sides)| (sum(&sides[side]), value, &sides[side]))
             .filter(|(sum, ..)| *sum > 0.0)
             .collect();
-        found.sort_by_cached_key(|(sum, value, _)| {
-            let text = value_text(value).into_owned();
-            (Reverse(order_of(*sum)), text, type_rank(value))
+        if top < found.len() {
+            let least = found
+                .select_nth_unstable_by_key(top, |(sum, ..)| Reverse(order_of(*sum)))
+                .1
+                .0;
+            found.retain(|(sum, ..)| *sum >= least);
+        }
+        found.sort_by_cached_key(|&(sum, value, _)| {
+            (Reverse(order_of(sum)), value_text(value), type_rank(value))
         });
         found.truncate(top);
         found
@@ -249,16 +283,34 @@ impl AttributeCounts {
             return;
         }
         let rank = |sides: &Sides| order_of(sum(&sides[0]).max(sum(&sides[1])));
-        self.values
-            .sort_by_cached_key(|(_, sides)| Reverse(rank(sides)));
-        let dropped = self.values.drain(most..);
-        room.0 += dropped
-            .map(|(_, sides)| sides.iter().map(Window::points).sum::<usize>())
+        let mut ranked: Vec<_> = self
+            .values
+            .iter()
+            .map(|(_, sides)| Reverse(rank(sides)))
+            .zip(0_usize..)
+            .collect();
+        let (kept, mut numbers) = (
+            ranked.select_nth_unstable(most).0,
+            vec![None; self.values.len()],
+        );
+        kept.sort_unstable_by_key(|(_, old)| *old);
+        for (new, &(_, old)) in kept.iter().enumerate() {
+            self.values.swap(new, old);
+            numbers[old] = Some(new as u32);
+        }
+        room.0 += self
+            .values
+            .drain(most..)
+            .map(|(_, sides)| points(&sides))
             .sum::<usize>();
-        self.index.clear();
-        let numbered = (0u32..).zip(&self.values);
-        self.index
-            .extend(numbered.map(|(number, (value, _))| (ValueKey(value.clone()), number)));
+        let kept = self
+            .index
+            .drain()
+            .filter_map(|(hash, old)| Some((hash, numbers[old as usize]?)));
+        for entry in kept.collect::<Vec<_>>() {
+            self.index
+                .insert_unique(spread(entry.0), entry, |known| spread(known.0));
+        }
     }
 }
 

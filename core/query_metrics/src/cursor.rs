@@ -1,8 +1,8 @@
 //! Finds the cells of a field for spans that come in ascending order: a batch at a time, or one by one.
 
 use vivace_columns::{
-    CellKind, Cells, Chunk, Column, FieldReader, Level, Members, Selection, Shape, elements_of,
-    leading,
+    CellKind, Cells, Chunk, Column, FieldReader, Kinds, Level, Members, Selection, Shape,
+    elements_of, leading,
 };
 use vivace_traceql::{Field, Static};
 
@@ -114,6 +114,31 @@ impl<'c> FieldCursor<'c> {
         self.columns[column].locate(&self.owners)
     }
 
+    /// Whether some ascending spans are sure to have one value, as those of a projection's page often do. Cheap if they differ.
+    pub(crate) fn is_constant(&self, spans: &[u32]) -> bool {
+        let ([ColumnCursor { cells, .. }], Some(&first), Some(&last)) =
+            (&self.columns[..], spans.first(), spans.last())
+        else {
+            return false;
+        };
+        let (range, most) = (first as usize..last as usize + 1, 2 * spans.len());
+        if cells.at.is_some() || !matches!(cells.kinds, Kinds::All(_)) || range.len() > most {
+            return cells.is_empty();
+        }
+        let owners = match (cells.level, self.shape.resource_of_span.get(range.clone())) {
+            (Level::Span, _) => range,
+            (Level::Resource, Some(owners @ &[first, .., last]))
+                if cells.bits_of(first) == cells.bits_of(last) =>
+            {
+                let (low, high) = bounds(owners);
+                low as usize..high as usize + 1
+            }
+            _ => return false,
+        };
+        let bits = cells.bits.get(owners).filter(|bits| bits.len() <= most);
+        bits.is_some_and(|bits| bits[1..] == bits[..bits.len() - 1])
+    }
+
     fn locate_members(
         &mut self,
         column: usize,
@@ -198,16 +223,7 @@ impl<'c> ColumnCursor<'c> {
                 return self.present();
             }
         };
-        let (low, high) = vivace_simd::wide(
-            #[inline(always)]
-            || {
-                let (mut low, mut high) = (u32::MAX, 0);
-                for &owner in owners {
-                    (low, high) = (low.min(owner), high.max(owner));
-                }
-                (low, high)
-            },
-        );
+        let (low, high) = bounds(owners);
         // Batches ascend. A search of the whole column would miss the CPU's cache at each step.
         let is_ahead = at[..self.next].last().is_none_or(|&owner| owner < low);
         let passed = if is_ahead { self.next } else { 0 };
@@ -301,4 +317,18 @@ impl<'c> ColumnCursor<'c> {
         let is_value = cell && self.cells.kind(number) != CellKind::Nil;
         is_value.then_some(number)
     }
+}
+
+/// Returns the lowest and the highest.
+pub(crate) fn bounds(owners: &[u32]) -> (u32, u32) {
+    vivace_simd::wide(
+        #[inline(always)]
+        || {
+            let (mut low, mut high) = (u32::MAX, 0);
+            for &owner in owners {
+                (low, high) = (low.min(owner), high.max(owner));
+            }
+            (low, high)
+        },
+    )
 }

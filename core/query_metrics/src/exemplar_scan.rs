@@ -3,11 +3,12 @@
 
 use std::sync::Arc;
 
-use vivace_columns::{Chunk, FieldReader, Selection, leading};
+use vivace_columns::{Chunk, FieldReader, Selection, SpanOrder, leading};
 use vivace_model::TraceId;
 use vivace_traceql::{Attribute, Field, Intrinsic, MetricsFunction, Scope, Static};
 
 use crate::batch::Batch;
+use crate::exemplar_rows::FirstRows;
 use crate::exemplars::{Chosen, Reservoir, span_rank, trace_rank};
 use crate::group::SEVERAL;
 use crate::labels::{field_name, label_value};
@@ -20,6 +21,7 @@ pub(crate) struct ExemplarScan<'c> {
     chunk: &'c dyn Chunk,
     leaf: &'c MetricsLeaf,
     selection: &'c Selection,
+    order: SpanOrder<'c>,
     /// By trace; empty if no exemplars are wanted.
     ids: &'c [TraceId],
     /// The trace that was looked up last.
@@ -37,14 +39,16 @@ impl<'c> ExemplarScan<'c> {
         leaf: &'c MetricsLeaf,
         selection: &'c Selection,
     ) -> Result<Self, ObserveError> {
-        let ids = match leaf.has_exemplars {
-            true => chunk.trace_ids().ok_or(ObserveError::NoTraceIds)?,
-            false => &[],
+        let (order, ids) = match leaf.has_exemplars.then(|| chunk.order()) {
+            None => (SpanOrder::ByTrace, &[][..]),
+            Some(order @ SpanOrder::FlatWithRows(_)) => (order, &[][..]),
+            Some(order) => (order, chunk.trace_ids().ok_or(ObserveError::NoTraceIds)?),
         };
         Ok(Self {
             chunk,
             leaf,
             selection,
+            order,
             ids,
             trace: 0,
             rows: Vec::new(),
@@ -55,6 +59,25 @@ impl<'c> ExemplarScan<'c> {
 
     /// Offers the spans of a batch that has been through all stages.
     pub(crate) fn scan(&mut self, batch: &Batch, reservoir: &mut Reservoir) {
+        match self.order {
+            SpanOrder::ByTrace => self.scan_in_order(batch, reservoir),
+            SpanOrder::Flat => {
+                let mut row = 0;
+                while row < batch.spans.len() {
+                    row = self.offer_trace(batch, row, reservoir, &mut 0);
+                }
+            }
+            SpanOrder::FlatWithRows(rows) => {
+                let borders = &reservoir.borders;
+                let first = reservoir
+                    .first_rows
+                    .get_or_insert_with(|| FirstRows::new(borders, reservoir.step));
+                first.scan(batch, rows, borders);
+            }
+        }
+    }
+
+    fn scan_in_order(&mut self, batch: &Batch, reservoir: &mut Reservoir) {
         let Some(&first) = batch.spans.first().filter(|_| !self.ids.is_empty()) else {
             return;
         };

@@ -1,16 +1,20 @@
 //! Spans shown as examples (traceql.md §7.8): a few, spread over time. Each time slot keeps its two traces with the smallest IDs, and of
-//! each the span with the smallest hash of its start. So the choice depends on the spans alone, not on where they lie or who reads them.
+//! each the span with the smallest hash of its start's millisecond. So the choice depends on the spans alone, not on where they lie or who reads them.
 
 use std::cmp::Ordering;
 
 use vivace_model::TraceId;
 
+use crate::exemplar_rows::FirstRows;
 use crate::labels::tie_order;
 use crate::limits::{EXEMPLARS_PER_SLOT, MAX_EXEMPLARS};
 use crate::series::{Labels, MetricsRequest};
 
 /// Where the step allows, borders of slots are multiples of this behind the range's start: rollups are no finer.
 const GRAIN: u64 = 10_000_000_000;
+
+/// Projections store no finer start times.
+const MILLISECOND: u64 = 1_000_000;
 
 const _: () = assert!(MAX_EXEMPLARS / 2 < u64::BITS, "a set of slots is a word");
 
@@ -41,7 +45,14 @@ impl Chosen {
 
     /// `Less`: this one is better. Of spans that start together, what they show decides.
     fn order(&self, other: &Self) -> Ordering {
-        let key = |one: &Self| (one.trace_rank(), span_rank(one.unix_nano), one.bucket);
+        let key = |one: &Self| {
+            (
+                one.trace_rank(),
+                span_rank(one.unix_nano),
+                one.bucket,
+                one.interval,
+            )
+        };
         fn names(one: &Chosen) -> impl Iterator<Item = &str> {
             one.labels.iter().map(|(name, _)| &**name)
         }
@@ -58,19 +69,23 @@ pub(crate) struct Reservoir {
     /// Slot `i` is (`borders[i]`, `borders[i + 1]`].
     pub(crate) borders: Vec<u64>,
     max: u32,
+    /// The length of an interval.
+    pub(crate) step: u64,
     /// By slot, best first.
     pub(crate) slots: Vec<Vec<Chosen>>,
+    /// Only within a job whose chunks have no trace IDs.
+    pub(crate) first_rows: Option<FirstRows>,
 }
 
 impl Reservoir {
-    /// For at most `max` exemplars. Slots are made of whole intervals if there are enough, else of `GRAIN`s if there are enough.
+    /// For at most `max` exemplars. Slots are made of whole intervals if there are enough, else of `GRAIN`s or milliseconds.
     pub(crate) fn new(request: &MetricsRequest, max: u32) -> Self {
         let slots = match max {
             0 => 0,
             _ => u64::from(max / 2).max(1),
         };
         let (start, len) = (request.start, request.end.saturating_sub(request.start));
-        let mut grains = [request.step.max(1), GRAIN].into_iter();
+        let mut grains = [request.step.max(1), GRAIN, MILLISECOND].into_iter();
         let grain = grains.find(|&grain| len.div_ceil(grain) >= slots);
         let grain = grain.unwrap_or(1);
         let border = |slot: u64| {
@@ -81,7 +96,13 @@ impl Reservoir {
         Self {
             borders: (0..=slots).map(border).collect(),
             max,
+            step: if request.is_instant {
+                len
+            } else {
+                request.step
+            },
             slots: vec![Vec::new(); slots as usize],
+            first_rows: None,
         }
     }
 
@@ -151,7 +172,7 @@ impl Reservoir {
         all.sort_by(|one, other| one.order(other));
         all.dedup_by_key(|chosen| chosen.trace_rank());
         all.truncate(self.max as usize);
-        all.sort_by_key(|chosen| chosen.unix_nano);
+        all.sort_by_key(|chosen| chosen.unix_nano / MILLISECOND);
         all
     }
 }
@@ -163,7 +184,8 @@ pub(crate) fn trace_rank(id: &TraceId) -> TraceRank {
 
 /// Orders the spans of a trace, so that its root is not always the exemplar (the finalizer of SplitMix64).
 pub(crate) fn span_rank(unix_nano: u64) -> u64 {
-    let bits = (unix_nano ^ (unix_nano >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    let millis = unix_nano / MILLISECOND;
+    let bits = (millis ^ (millis >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
     bits ^ (bits >> 31)
 }
@@ -172,11 +194,11 @@ pub(crate) fn span_rank(unix_nano: u64) -> u64 {
 mod tests {
     use super::*;
 
-    fn chosen(trace: u64, unix_nano: u64) -> Chosen {
+    fn chosen(trace: u64, millis: u64) -> Chosen {
         Chosen {
-            rank: span_rank(trace),
+            rank: span_rank(trace * MILLISECOND),
             trace,
-            unix_nano,
+            unix_nano: millis * MILLISECOND,
             interval: 0,
             series: 7,
             bucket: 0,
@@ -198,7 +220,7 @@ mod tests {
     }
 
     fn reservoir_of(end: u64, max: u32) -> Reservoir {
-        with_step(end, 1, max)
+        with_step(end * MILLISECOND, MILLISECOND, max)
     }
 
     #[test]
@@ -214,7 +236,7 @@ mod tests {
     fn found(reservoir: &Reservoir) -> Vec<(u64, u64)> {
         let all = reservoir.chosen();
         all.iter()
-            .map(|chosen| (chosen.trace, chosen.unix_nano))
+            .map(|chosen| (chosen.trace, chosen.unix_nano / MILLISECOND))
             .collect()
     }
 

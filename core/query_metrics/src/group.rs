@@ -65,6 +65,15 @@ impl<'c> Grouper<'c> {
         selection: &Selection,
         groups: &mut Groups,
     ) {
+        if let Some(&first) = batch.spans.first()
+            && self
+                .fields
+                .iter()
+                .all(|field| field.is_constant(&batch.spans))
+        {
+            let only = self.group(first, selection, groups);
+            return batch.groups.resize(batch.spans.len(), only);
+        }
         let mut widths = [0; MAX_BY];
         let fields = self.fields.iter_mut().zip(&mut self.codes);
         for ((field, codes), width) in fields.zip(&mut widths) {
@@ -72,9 +81,6 @@ impl<'c> Grouper<'c> {
             *width = bits_for(field.len());
         }
         let rows = batch.spans.len();
-        if let ([], &[only]) = (&self.fields[..], &self.dense[..]) {
-            return batch.groups.resize(rows, only);
-        }
         let bits: u32 = widths.iter().sum();
         if self.fields.len() > 1 && bits > self.most_bits {
             let group = |row| self.hashed_group(self.codes_of(row), groups);

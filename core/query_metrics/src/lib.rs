@@ -6,6 +6,7 @@ mod codes;
 mod compare;
 mod compare_values;
 mod cursor;
+mod exemplar_rows;
 mod exemplar_scan;
 mod exemplars;
 mod exponential;

@@ -171,6 +171,15 @@ struct Added {
 
 /// Each measure gets a loop of its own.
 fn add_all(measure: Measure, batch: &Batch, groups: &mut Groups, room: &mut Room) -> Added {
+    if let [first, rest @ ..] = &batch.groups[..]
+        && let Some((_, Points::Count(window))) = groups.all.get_mut(*first as usize)
+        && batch.groups.starts_with(rest)
+    {
+        return Added {
+            fits: window.add_all(&batch.intervals, &batch.weights, room),
+            has_several: false,
+        };
+    }
     let words = batch.words.iter().copied();
     vivace_simd::wide(
         #[inline(always)]

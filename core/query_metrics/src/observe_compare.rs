@@ -178,7 +178,10 @@ async fn load(
     let failed = CompareError::Chunk;
     chunk.load(&columns, Some(&traces)).await.map_err(failed)?;
     for level in LEVELS {
-        chunk.load_table(level, None).await.map_err(failed)?;
+        chunk
+            .load_selected_table(level, spans)
+            .await
+            .map_err(failed)?;
     }
     if with_ids {
         chunk.load_trace_ids().await.map_err(failed)?;

@@ -15,6 +15,7 @@ use vivace_pause::Pause;
 
 use crate::data::RowGroupData;
 use crate::limits::{CHUNK_BYTES, CHUNK_SPANS};
+use crate::projection::{ProjectionBuilder, ProjectionOptions};
 use crate::section::{ChunkAt, Failure, SectionBuilder};
 use crate::writer::Sections;
 
@@ -56,6 +57,7 @@ pub async fn build(
     meta: &BlockMeta,
     data: &dyn Ranges,
     sink: &mut dyn ObjectSink,
+    projection: ProjectionOptions,
     room: Rc<dyn Room>,
     pause: Pause,
 ) -> Result<Built, BuildError> {
@@ -66,6 +68,8 @@ pub async fn build(
             crate::rollup::RollupBuilder::default(),
         ),
     );
+    // The projection comes last, so the others get their memory and their inline space first.
+    let builders = (builders, ProjectionBuilder::new(projection));
     build_with(builders, meta, data, sink, room, pause).await
 }
 

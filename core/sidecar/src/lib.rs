@@ -3,8 +3,10 @@
 mod build;
 mod data;
 mod directory;
+mod lanes;
 pub mod limits;
 mod pages;
+pub mod projection;
 mod rice;
 pub mod rollup;
 mod section;

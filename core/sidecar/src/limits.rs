@@ -29,3 +29,6 @@ pub const DICTIONARY_BYTES: usize = 16 << 20;
 
 /// Memory for the decoded columns of those spans.
 pub const CHUNK_BYTES: usize = 256 << 20;
+
+/// Decompressed size of one lane, and of the summary.
+pub const LANE_BYTES: usize = 8 << 20;

@@ -22,6 +22,8 @@ impl Kind {
     pub const VALUES: Self = Self(2);
     /// Pre-aggregated span metrics.
     pub const ROLLUP: Self = Self(3);
+    /// The spans, flat and clustered by service and operation.
+    pub const PROJECTION: Self = Self(4);
 
     /// For metric labels and `vivace block inspect`.
     pub fn name(self) -> &'static str {
@@ -29,6 +31,7 @@ impl Kind {
             Self::TAGS => "tags",
             Self::VALUES => "values",
             Self::ROLLUP => "rollup",
+            Self::PROJECTION => "projection",
             _ => "unknown",
         }
     }

@@ -62,6 +62,14 @@ pub fn equal(values: &[u8], wanted: u8) -> Vec<u64> {
 }
 
 #[target_feature(enable = "avx2")]
+pub fn equal_codes(codes: &[u32], wanted: u32) -> Vec<u64> {
+    let wanted = _mm256_set1_epi32(wanted.cast_signed());
+    bitmap::<_, 8>(codes, |codes| {
+        _mm256_movemask_ps(_mm256_castsi256_ps(_mm256_cmpeq_epi32(codes, wanted)))
+    })
+}
+
+#[target_feature(enable = "avx2")]
 pub fn look_up(numbers: &[u32], set: &[u64]) -> Vec<u64> {
     let halves = _mm256_set1_epi32(i32::try_from(set.len() * 2).unwrap_or(i32::MAX));
     bitmap::<_, 8>(numbers, |numbers| {

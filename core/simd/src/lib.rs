@@ -28,6 +28,11 @@ pub fn equal(values: &[u8], wanted: u8) -> Vec<u64> {
     chosen!(equal(values, wanted))
 }
 
+/// Which dictionary codes are equal to one.
+pub fn equal_codes(codes: &[u32], wanted: u32) -> Vec<u64> {
+    chosen!(equal_codes(codes, wanted))
+}
+
 /// Which numbers are in a bitmap.
 pub fn look_up(numbers: &[u32], set: &[u64]) -> Vec<u64> {
     chosen!(look_up(numbers, set))
@@ -75,6 +80,8 @@ mod tests {
         #[test]
         fn sets(numbers in vec(prop_oneof![0..400_u32, any::<u32>()], 0..300), set in vec(any::<u64>(), 0..6)) {
             prop_assert_eq!(look_up(&numbers, &set), portable::look_up(&numbers, &set));
+            let wanted = numbers.last().copied().unwrap_or(0);
+            prop_assert_eq!(equal_codes(&numbers, wanted), portable::equal_codes(&numbers, wanted));
         }
     }
 }

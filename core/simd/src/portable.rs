@@ -18,6 +18,10 @@ pub fn equal(values: &[u8], wanted: u8) -> Vec<u64> {
     bitmap(values, |value| value == wanted)
 }
 
+pub fn equal_codes(codes: &[u32], wanted: u32) -> Vec<u64> {
+    bitmap(codes, |code| code == wanted)
+}
+
 pub fn look_up(numbers: &[u32], set: &[u64]) -> Vec<u64> {
     bitmap(numbers, |number| {
         let word = set.get(number as usize / 64);

@@ -16,6 +16,10 @@ impl Mask {
         filter.map(Self)
     }
 
+    pub fn filter(&self) -> &Filter {
+        &self.0
+    }
+
     /// The visible spans of a chunk. Its columns are loaded for all traces, so a query can read them afterwards.
     #[boxed]
     pub async fn visible(

@@ -11,6 +11,7 @@ mod partial;
 mod question;
 mod request;
 mod source;
+mod sources;
 pub mod wire;
 
 pub use caller::{Caller, Policy, RedactionMode, Restriction, Unmasked};
@@ -26,3 +27,4 @@ pub use question::{
 };
 pub use request::{LiveData, LiveRange, LiveTraces, PROTOCOL_LEVEL, Request};
 pub use source::{IdRange, Source};
+pub use sources::{ScanReason, Sources};

@@ -5,6 +5,8 @@ use vivace_engine::{FoundTags, Part, SortPosition, TraceResult};
 use vivace_model::TraceId;
 use vivace_query_metrics::Partials;
 
+use super::Sources;
+
 /// The part of an answer that one job has found. Those of a query merge in any order.
 #[derive(Clone, Debug)]
 pub struct Partial {
@@ -44,6 +46,7 @@ pub struct Cost {
     /// Reads of the object store, and their bytes.
     pub reads: u64,
     pub read_bytes: u64,
+    pub sources: Sources,
 }
 
 impl Cost {
@@ -53,5 +56,12 @@ impl Cost {
         sum(&mut self.inspected_spans, other.inspected_spans);
         sum(&mut self.reads, other.reads);
         sum(&mut self.read_bytes, other.read_bytes);
+        self.sources.add(other.sources);
+    }
+
+    /// Returns the spans that were read from `data.parquet` or from live data.
+    pub fn scanned_spans(&self) -> u64 {
+        self.inspected_spans
+            .saturating_sub(self.sources.projection_spans)
     }
 }

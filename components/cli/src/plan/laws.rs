@@ -10,6 +10,8 @@ pub const STEADY_OTLP_BYTES: f64 = 280.0;
 /// These two spans, the smaller one first, in the ingest log or in Kafka before compression, and in the bucket if values rarely repeat.
 pub const LOG_BYTES: [f64; 2] = [181.0, 310.0];
 pub const BUCKET_BYTES: [f64; 2] = [54.0, 85.8];
+/// A projection adds at most this part to those bytes.
+pub const PROJECTION_SHARE: f64 = 0.3;
 
 /// "Steady state": one process, and the part of that which is compaction.
 pub const SINGLE_CPU: f64 = 11.4;
@@ -33,8 +35,13 @@ pub const SAMPLER_GATEWAY_CPU: f64 = 3.5;
 /// "Steady state" at 30,000 spans/s. It is less at higher rates of a distributor and partition, whose batches are larger.
 pub const KAFKA_CPU: f64 = 2.5;
 
-/// "Queries": 83 of them take 1,764 ms over 630,000 spans. For each query and span in its range.
-pub const QUERY_CPU: f64 = 1764e3 / 83.0 / 630e3;
+/// "Scale": the mean cost of a cold query for each span in its range, from projections and from a scan.
+const PROJECTED_QUERY_CPU: f64 = 0.012;
+const SCANNED_QUERY_CPU: f64 = 0.13;
+/// One in so many spans is assumed to be scanned: recent ones, and those of queries over whole traces.
+pub const SCANNED_ONE_IN: f64 = 5.0;
+pub const QUERY_CPU: f64 =
+    PROJECTED_QUERY_CPU + (SCANNED_QUERY_CPU - PROJECTED_QUERY_CPU) / SCANNED_ONE_IN;
 
 // The others are those of README.md, docs/operate/sizing.md and docs/concepts/sampling.md.
 
@@ -134,11 +141,6 @@ mod tests {
                 "steady-cluster-30000",
                 row("Kafka's CPU, us/span"),
                 KAFKA_CPU,
-            ),
-            (
-                "queries-600000-3",
-                row("CPU of one run of all, ms"),
-                QUERY_CPU * 83.0 * 630.0,
             ),
         ] {
             let cells = |line: &'static str| line.split('|').map(str::trim).skip(1);

@@ -2,7 +2,7 @@
 
 use crate::plan::cluster::{KAFKA_REPLICAS, writes_once};
 use crate::plan::deployment::{Component, Plan};
-use crate::plan::laws::{BUCKET_BYTES, COMPACTION_CPU, OTLP_BYTES, QUERY_CPU};
+use crate::plan::laws::{COMPACTION_CPU, OTLP_BYTES, QUERY_CPU, SCANNED_ONE_IN};
 use crate::plan::quantity::{bytes, grouped, percent, time};
 use crate::plan::requests::{READ_PRICE, WRITE_PRICE};
 use crate::plan::single;
@@ -182,8 +182,8 @@ pub fn assumptions(load: &Workload, plan: &Plan) -> Vec<(String, String)> {
         (
             format!("--span-bytes {}", load.span_bytes),
             format!(
-                "as OTLP; {:.0} in the bucket. Costs are scaled from spans of {OTLP_BYTES}",
-                load.scaled(BUCKET_BYTES)
+                "as OTLP; {:.0} in the bucket, with projections. Costs are scaled from spans of {OTLP_BYTES}",
+                load.bucket_span_bytes()
             ),
         ),
         (
@@ -204,7 +204,7 @@ pub fn assumptions(load: &Workload, plan: &Plan) -> Vec<(String, String)> {
         (
             format!("--queries-per-second {}", load.queries_per_second),
             format!(
-                "each takes {QUERY_CPU:.3} us of CPU for a span in its range, with warm caches"
+                "each takes {QUERY_CPU:.3} us of CPU for a span in its range, cold; 1 in {SCANNED_ONE_IN} is scanned"
             ),
         ),
         (

@@ -7,7 +7,7 @@ use vivace_config::Config;
 
 use crate::plan::laws::{
     BUCKET_BYTES, COMPACTION_CPU, KEPT_TRACE_BYTES, LISTED_SECONDS, LISTED_TRACE_BYTES, LOG_BYTES,
-    OTLP_BYTES, QUERY_CPU, RECENT_TRACE_BYTES, REQUEST_CPU, STEADY_OTLP_BYTES,
+    OTLP_BYTES, PROJECTION_SHARE, QUERY_CPU, RECENT_TRACE_BYTES, REQUEST_CPU, STEADY_OTLP_BYTES,
 };
 use crate::plan::quantity;
 
@@ -157,7 +157,11 @@ impl Workload {
     }
 
     pub fn bucket_bytes(&self) -> f64 {
-        self.stored() * self.kept_for().as_secs_f64() * self.scaled(BUCKET_BYTES)
+        self.stored() * self.kept_for().as_secs_f64() * self.bucket_span_bytes()
+    }
+
+    pub fn bucket_span_bytes(&self) -> f64 {
+        self.scaled(BUCKET_BYTES) * (1.0 + PROJECTION_SHARE)
     }
 
     /// Disk and memory of sampling, with its default settings.

@@ -16,6 +16,10 @@ pub(crate) enum Derived {
     ByStart(usize, Range<u32>),
     /// The traces of a chunk that match a query.
     Matching(usize, Range<u32>, Arc<str>),
+    /// The traces in a segment of the projection that match a query.
+    MatchingRows(u32, Arc<str>),
+    /// The ID of an exemplar, by its row in the block.
+    TraceId(u32),
     /// The traces that are in more than one of these blocks.
     Overlap(Arc<[Uuid]>),
     /// The answer to a `Source::Ids`, without its other traces.

@@ -121,8 +121,8 @@ pub(super) struct Counting<'j> {
     plan: &'j CountPlan,
     /// Traces that may have spans elsewhere.
     apart: Option<&'j ExcludedTraces>,
-    partials: Partials,
-    parts: Vec<Part>,
+    pub partials: Partials,
+    pub parts: Vec<Part>,
     sampler: Option<Sampler>,
     /// It is for a restricted reader, and has met no visible span.
     is_blank: bool,

@@ -1,7 +1,9 @@
 //! Queries over all spans of a tenant: live data and blocks as one.
 
+mod block_search;
 mod cause_spans;
 mod causes;
+mod choice;
 mod cursor;
 mod decoding;
 mod derived;
@@ -17,6 +19,7 @@ mod overlap;
 mod plan;
 mod plans;
 mod probe;
+mod projection;
 mod prune;
 mod replaced;
 mod rollup;

@@ -5,11 +5,13 @@ use std::ops::RangeInclusive;
 use vivace_columns::Looked;
 use vivace_engine::MatchedFilters;
 use vivace_model::TraceId;
+use vivace_protocol::internal::ScanReason;
 use vivace_protocol::internal::{Mask, QueryJob, Question};
 use vivace_query_metrics::MetricsPlan;
 
 use super::causes::CausesPlan;
 use super::metrics::CountPlan;
+use super::projection::ProjectionPlan;
 use super::prune::Pruning;
 use super::search::SearchPlan;
 use super::tags::TagsPlan;
@@ -21,6 +23,7 @@ pub struct QueryPlan {
     /// Of a restricted reader.
     pub(super) mask: Option<Mask>,
     pub(super) pruning: Pruning,
+    pub(super) projection: Result<ProjectionPlan, ScanReason>,
 }
 
 pub(super) enum Kind {
@@ -46,6 +49,7 @@ impl QueryPlan {
         };
         let pruning = Pruning::new(&kind, mask.is_some());
         Ok(Self {
+            projection: ProjectionPlan::new(job, &kind, mask.as_ref()),
             kind,
             mask,
             pruning,

@@ -8,6 +8,12 @@ use crate::limits::PROBE_SPANS;
 #[derive(Default)]
 pub(super) struct Needed(Cell<u32>);
 
+impl Needed {
+    pub fn is_within_probes(&self) -> bool {
+        PROBE_SPANS.iter().any(|spans| *spans >= self.0.get())
+    }
+}
+
 /// The probes of one job.
 pub(super) struct Probes<'p> {
     needed: &'p Needed,
@@ -39,6 +45,10 @@ impl<'p> Probes<'p> {
             .filter(|_| !self.is_over);
         self.is_over = self.current.is_none();
         self.current
+    }
+
+    pub fn end(&mut self) {
+        (self.current, self.is_over) = (None, true);
     }
 
     /// Whether the chunk is a probe with too few matching traces. `count` is called for probes only.

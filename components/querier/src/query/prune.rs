@@ -94,6 +94,8 @@ pub(crate) struct Candidates<'p> {
     trace_ids: Option<&'p [TraceId]>,
     /// Some granule has no match, so the first rows of another will hardly have enough of them.
     pub are_rare: bool,
+    /// So few granules are left that a scan of them costs less than the projection of all.
+    pub are_needles: bool,
     /// Of a `Source::Slice`: the only rows that belong to the job, ascending.
     pub slice: Option<Vec<Rows>>,
 }
@@ -107,6 +109,19 @@ impl Candidates<'_> {
             false if self.slice.is_some() => of_store.min(PARTIAL_GAP_BYTES),
             false => of_store,
         }
+    }
+
+    /// Whether some rows, counted from the start of the block, may match. `group_starts` has the first row of each row group.
+    pub fn overlap_in_block(&self, group_starts: &[u32], rows: &Range<u32>) -> bool {
+        let overlaps = |(group, own): &(u32, Range<u32>)| {
+            group_starts.get(*group as usize).is_none_or(|first| {
+                first.saturating_add(own.start) < rows.end
+                    && rows.start < first.saturating_add(own.end)
+            })
+        };
+        self.rows
+            .as_ref()
+            .is_none_or(|granules| granules.iter().any(overlaps))
     }
 
     /// Whether some rows of row group number `number` may match.
@@ -173,6 +188,9 @@ impl Querier {
         let is_sparse = |indexed: &Indexed| indexed.rows.len() < indexed.granules;
         Some(Candidates {
             are_rare: trace_ids.is_some() || indexed.as_ref().is_some_and(is_sparse),
+            are_needles: indexed.as_ref().is_some_and(|indexed| {
+                indexed.rows.len() <= UNSPLIT_GRANULES.min(indexed.granules / 4)
+            }),
             rows: indexed.map(|indexed| indexed.rows),
             trace_ids,
             slice: None,

@@ -19,6 +19,7 @@ use crate::Error;
 use crate::FoundMemory;
 use crate::JobAnswer;
 use crate::limits::INDEXED_TRACES;
+use crate::limits::ROLLUP_MIN_SPANS;
 use crate::lookup::Querier;
 use crate::sidecar::Sidecar;
 
@@ -31,11 +32,21 @@ pub(super) struct RollupQuery<'j> {
 }
 
 /// The values of an answer, still without exemplars.
-struct Counted {
+pub(super) struct Counted {
     partials: Partials,
     search: ExemplarSearch,
     /// Of the pages.
     bytes: u64,
+    memory: FoundMemory,
+}
+
+impl Counted {
+    /// Whether so few spans count that the scan for their exemplars would cost more than the projection.
+    pub fn has_far_exemplars(&self, query: &RollupQuery<'_>, meta: &BlockMeta) -> bool {
+        query.plan.metrics.exemplars() > 0
+            && (1..ROLLUP_MIN_SPANS).contains(&self.search.spans)
+            && meta.total_objects > ROLLUP_MIN_SPANS
+    }
 }
 
 impl<'j> RollupQuery<'j> {
@@ -77,6 +88,12 @@ impl<'j> RollupQuery<'j> {
         })
     }
 
+    /// Whether a block's rollup has the dimensions and resolutions that the query needs.
+    pub async fn is_answered_by(&self, sidecar: &Sidecar<'_>) -> bool {
+        let summary = sidecar.decoded::<Summary>(SUMMARY).await;
+        summary.is_some_and(|summary| self.tiers(&summary).is_some())
+    }
+
     /// For each leaf, the cheapest tier that answers it.
     fn tiers<'s>(&self, summary: &'s Summary) -> Option<Vec<(&'s Tier, Vec<Stream>)>> {
         let metrics = &self.plan.metrics;
@@ -110,7 +127,7 @@ impl<'j> RollupQuery<'j> {
     }
 
     /// None: the block has to be scanned. The scan also reports what went wrong, if it concerns the query.
-    async fn count(&self, sidecar: &Sidecar<'_>, memory: &mut FoundMemory) -> Option<Counted> {
+    async fn count(&self, sidecar: &Sidecar<'_>) -> Option<Counted> {
         let summary: Arc<Summary> = sidecar.decoded(SUMMARY).await?;
         let tiers = self.tiers(&summary)?;
         let metrics = &self.plan.metrics;
@@ -123,6 +140,7 @@ impl<'j> RollupQuery<'j> {
             partials: metrics.new_partials(),
             search: ExemplarSearch::default(),
             bytes: 0,
+            memory: FoundMemory::default(),
         };
         if visible.as_ref().is_some_and(Bitmap::is_empty) {
             // A job that has run makes series of zeros, which would tell that there are hidden spans.
@@ -144,7 +162,10 @@ impl<'j> RollupQuery<'j> {
             let source = (sidecar, &*summary, tier);
             let added = self.add_pages(source, &streams, adder.ok()?, &mut counted.search);
             counted.bytes += added.await?;
-            memory.is_now(counted.partials.memory_bytes()).ok()?;
+            counted
+                .memory
+                .is_now(counted.partials.memory_bytes())
+                .ok()?;
         }
         // Which series a limit leaves out depends on the order of the spans.
         let (_, is_partial) = counted.partials.series();
@@ -196,39 +217,29 @@ impl<'j> RollupQuery<'j> {
 }
 
 impl Querier {
-    /// For each of some blocks, whether `run_on_rollup` is expected to answer for it.
-    pub(super) async fn have_rollups(
-        &self,
-        query: &RollupQuery<'_>,
-        blocks: &[Arc<BlockMeta>],
-    ) -> Vec<bool> {
-        let (tenant, cost) = (&query.job.caller.tenant, &mut Cost::default());
-        let usable = self.with_sidecars(tenant, blocks, cost, async |sidecar| {
-            query.tiers(&*sidecar.decoded(SUMMARY).await?)?;
-            self.has_none_apart(query.job, sidecar.meta())
-                .await
-                .then_some(())
-        });
-        usable.await.iter().map(Option::is_some).collect()
-    }
-
-    /// The answer of a job over a whole block. None: the block has to be scanned.
-    pub(super) async fn run_on_rollup(
+    /// Adds up the cells of a block's rollup. None: the job needs another source.
+    pub(super) async fn count_rollup(
         &self,
         query: &RollupQuery<'_>,
         meta: &Arc<BlockMeta>,
         cost: &mut Cost,
-    ) -> Result<Option<JobAnswer>, Error> {
-        let mut memory = FoundMemory::default();
-        let counted = self.with_sidecar(&query.job.caller.tenant, meta, cost, async |sidecar| {
-            sidecar.directory().entry(SUMMARY)?;
-            self.has_none_apart(query.job, meta).await.then_some(())?;
-            query.count(sidecar, &mut memory).await
-        });
-        let Some(mut counted) = counted.await else {
-            return Ok(None);
-        };
+    ) -> Option<Counted> {
+        self.with_sidecar(&query.job.caller.tenant, meta, cost, async |sidecar| {
+            query.count(sidecar).await
+        })
+        .await
+    }
+
+    /// Adds the exemplars, and returns the answer of a job over the whole block.
+    pub(super) async fn finish_rollup(
+        &self,
+        query: &RollupQuery<'_>,
+        meta: &Arc<BlockMeta>,
+        mut counted: Counted,
+        cost: &mut Cost,
+    ) -> Result<JobAnswer, Error> {
         cost.inspected_bytes += counted.bytes;
+        cost.sources.rollup_spans += counted.search.spans;
         self.add_exemplars(query, meta, &counted.search, &mut counted.partials, cost)
             .await?;
         self.count_rollup_job();
@@ -237,11 +248,14 @@ impl Querier {
             apart: Vec::new(),
             cost: *cost,
         };
-        Ok(Some(JobAnswer { partial, memory }))
+        Ok(JobAnswer {
+            partial,
+            memory: counted.memory,
+        })
     }
 
     /// Whether the block is sure to have none of the traces that pending redactions hide.
-    async fn has_none_apart(&self, job: &QueryJob, meta: &Arc<BlockMeta>) -> bool {
+    pub(super) async fn has_none_apart(&self, job: &QueryJob, meta: &Arc<BlockMeta>) -> bool {
         if job.apart.is_empty() {
             return true;
         }

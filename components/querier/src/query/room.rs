@@ -86,10 +86,17 @@ pub(crate) struct Gate {
     is_reserved: bool,
 }
 
+/// What is known of a chunk before it is opened.
+#[derive(Clone, Copy)]
+enum Size {
+    Spans(u64),
+    Bytes(u64),
+}
+
 /// A chunk's memory. Given back when this is dropped, which lets the next one in.
 pub(crate) struct ChunkRoom {
     gate: Rc<Gate>,
-    spans: u64,
+    size: Size,
     charge: RefCell<Charge>,
     used: Cell<u64>,
     most: Cell<u64>,
@@ -120,19 +127,29 @@ impl Gate {
 
     /// Waits for memory for a chunk of so many spans. A chunk that is alone gets in whatever there is: no other would make room.
     pub(crate) async fn enter(self: &Rc<Self>, spans: u64) -> Rc<ChunkRoom> {
+        self.admit(Size::Spans(spans)).await
+    }
+
+    /// The same for a reader that knows its memory. It has no part in the estimate for spans.
+    pub(crate) async fn enter_with_bytes(self: &Rc<Self>, bytes: u64) -> Rc<ChunkRoom> {
+        self.admit(Size::Bytes(bytes)).await
+    }
+
+    async fn admit(self: &Rc<Self>, size: Size) -> Rc<ChunkRoom> {
         let mut turn = Turn {
             gate: self,
             number: None,
         };
-        let charge = poll_fn(|context| turn.poll(spans, context)).await;
+        let charge = poll_fn(|context| turn.poll(size, context)).await;
         Rc::new(ChunkRoom {
             gate: Rc::clone(self),
-            spans,
+            size,
             charge: RefCell::new(charge),
             used: Cell::new(0),
             most: Cell::new(0),
             refused: Cell::new(None),
-            decoder: (spans > QUEUED_CHUNK_SPANS).then(|| self.decoders.add()),
+            decoder: matches!(size, Size::Spans(spans) if spans > QUEUED_CHUNK_SPANS)
+                .then(|| self.decoders.add()),
         })
     }
 
@@ -235,11 +252,14 @@ struct Turn<'g> {
 }
 
 impl Turn<'_> {
-    fn poll(&mut self, spans: u64, context: &mut Context<'_>) -> Poll<Charge> {
+    fn poll(&mut self, size: Size, context: &mut Context<'_>) -> Poll<Charge> {
         let state = &mut *self.gate.state();
         let first = state.waiting.front().map(|(number, _)| *number);
         if (first.is_none() || first == self.number) && !state.is_full() {
-            let wanted = spans.saturating_mul(state.bytes_per_span());
+            let wanted = match size {
+                Size::Spans(spans) => spans.saturating_mul(state.bytes_per_span()),
+                Size::Bytes(bytes) => bytes,
+            };
             let headroom = (memory::limit() / HEADROOM_SHARE).min(HEADROOM_BYTES);
             let bytes = if self.gate.is_reserved {
                 0
@@ -342,9 +362,11 @@ impl Drop for ChunkRoom {
     fn drop(&mut self) {
         self.charge.get_mut().shrink_to(0);
         let mut state = self.gate.state();
-        // More counts at once, less slowly.
-        let (now, before) = (self.most.get() / self.spans.max(1), state.bytes_per_span());
-        state.bytes_per_span = Some(now.max(before - before / 8).max(1));
+        if let Size::Spans(spans) = self.size {
+            // More counts at once, less slowly.
+            let (now, before) = (self.most.get() / spans.max(1), state.bytes_per_span());
+            state.bytes_per_span = Some(now.max(before - before / 8).max(1));
+        }
         state.open -= 1;
         state.wake_next();
     }

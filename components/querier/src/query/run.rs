@@ -11,11 +11,11 @@ use vivace_shards::mailbox::Reply;
 use vivace_shards::{Class, spawn};
 
 use super::causes::Summarizing;
+use super::choice::BlockJob;
 use super::live_traces::LiveJoin;
 use super::masked::{Masked, Shortcut, reads_own_values};
 use super::metrics::Counting;
 use super::plan::{Kind, QueryPlan};
-use super::rollup::RollupQuery;
 use super::search::Search;
 use super::tags::Tags;
 use super::view::TenantView;
@@ -78,6 +78,28 @@ impl Querier {
         let is_part = !matches!(source, Source::Traces { .. });
         let apart = (is_part && !job.apart.is_empty()).then_some(&job.apart);
         let (mut cost, present) = (Cost::default(), &mut Vec::new());
+        let block = match &source {
+            Source::Block { meta, part, parts } | Source::SortKeys { meta, part, parts } => {
+                Some(BlockJob {
+                    job,
+                    plan: &plan,
+                    meta,
+                    part: (*part, *parts),
+                })
+            }
+            _ => None,
+        };
+        // Searches try their first rows before they choose, and unfiltered tags have sections of their own.
+        let chooses_later = match &plan.kind {
+            Kind::Search(_) => plan.mask.is_none(),
+            Kind::Tags(tags) => !tags.is_filtered(),
+            Kind::Metrics(_) | Kind::Causes(_) => false,
+        };
+        if let Some(block) = block.filter(|_| !chooses_later)
+            && let Some(answer) = Box::pin(self.run_without_scan(block, &mut cost)).await?
+        {
+            return Ok(answer);
+        }
         let mut answer = match &plan.kind {
             Kind::Search(search) => {
                 let tenant = &job.caller.tenant;
@@ -96,18 +118,18 @@ impl Querier {
                     _ => {}
                 }
                 let mut search = Search::new(search, apart);
-                self.look(job, (source, live, present), &plan, &mut search, &mut cost)
-                    .await?;
+                match block.filter(|_| chooses_later) {
+                    Some(block) => {
+                        Box::pin(self.search_block(block, &mut search, &mut cost)).await?
+                    }
+                    None => {
+                        self.look(job, (source, live, present), &plan, &mut search, &mut cost)
+                            .await?
+                    }
+                }
                 search.answer()
             }
             Kind::Metrics(metrics) => {
-                if let Source::Block { meta, parts: 1, .. } = &source
-                    && let Some(query) = RollupQuery::new(job, metrics, plan.mask.as_ref())
-                    && let Some(answer) =
-                        Box::pin(self.run_on_rollup(&query, meta, &mut cost)).await?
-                {
-                    return Ok(answer);
-                }
                 let mut counting = Counting::new(metrics, apart, is_part && live.1.is_none());
                 self.look(
                     job,

@@ -25,6 +25,8 @@ static WINDOW_COLUMNS: [Column; 2] = [Column::TraceStart, Column::TraceEnd];
 pub(super) struct SearchPlan {
     pub query: Arc<str>,
     pub plan: Plan,
+    /// The plan of `{}`, for traces that are known to match.
+    pub unfiltered: Box<Plan>,
     /// Unix nanoseconds: traces that overlap.
     pub window: RangeInclusive<u64>,
     pub options: AnswerOptions,
@@ -32,6 +34,8 @@ pub(super) struct SearchPlan {
     pub never_fails: bool,
     /// It has no condition.
     pub passes_all: bool,
+    /// The columns that its filters read.
+    pub filtered: Vec<Column>,
     needed: Needed,
 }
 
@@ -51,7 +55,19 @@ impl SearchPlan {
                 element => matches!(element, Element::Select(_)),
             })
         };
+        let mut filtered = Vec::new();
+        for element in query
+            .search_pipeline()
+            .into_iter()
+            .flat_map(|one| &one.elements)
+        {
+            if let Element::Spanset(SpansetExpr::Filter(expr)) = element {
+                expr.fields(&mut |field| filtered.extend(Column::of_field(field)));
+            }
+        }
         Ok(Self {
+            filtered,
+            unfiltered: Box::new(pipeline_plan(&parse("{}")?, dedicated)?),
             query: Arc::clone(&question.query),
             never_fails: has_only(never_fails),
             passes_all: has_only(|expr| matches!(expr, Expr::Static(Static::Bool(true)))),
@@ -85,7 +101,7 @@ pub(super) fn pipeline_plan(query: &Query, dedicated: &Dedicated) -> Result<Plan
 }
 
 pub(super) struct Search<'j> {
-    plan: &'j SearchPlan,
+    pub plan: &'j SearchPlan,
     /// Traces that may have spans elsewhere.
     apart: Option<&'j ExcludedTraces>,
     traces: Vec<TraceResult>,
@@ -157,6 +173,40 @@ impl<'j> Search<'j> {
         })
     }
 
+    /// Returns a search for other rows of the same job.
+    pub fn sibling(&self) -> Self {
+        Self::new(self.plan, self.apart)
+    }
+
+    /// Adds what a sibling has found in later rows.
+    pub fn merge(&mut self, mut later: Self) -> Result<(), Error> {
+        self.memory.grows(size_of_val(&later.parts[..]))?;
+        self.parts.append(&mut later.parts);
+        self.add(later.traces).map(drop)
+    }
+
+    /// Returns how many more traces it can use.
+    pub fn missing(&self) -> usize {
+        self.plan.options.enough().map_or(usize::MAX, |enough| {
+            enough.saturating_sub(self.traces.len())
+        })
+    }
+
+    /// Ends the search without the traces beyond its limit, which depend on where chunks end.
+    pub fn keep_first(&mut self) {
+        self.traces
+            .truncate(self.plan.options.enough().unwrap_or(usize::MAX));
+    }
+
+    /// Whether the first rows of a block may have all that it needs.
+    pub fn may_probe(&self) -> bool {
+        self.plan.options.enough().is_some() && self.plan.needed.is_within_probes()
+    }
+
+    pub fn end_probes(&mut self) {
+        self.probes.end();
+    }
+
     pub fn answer(self) -> JobAnswer {
         JobAnswer {
             partial: Partial {
@@ -188,6 +238,10 @@ impl Shortcut for Search<'_> {
 impl Visitor for Search<'_> {
     fn first_columns(&self) -> &[Column] {
         &WINDOW_COLUMNS
+    }
+
+    fn request_bytes(&self, of_store: u64) -> u64 {
+        of_store.min(super::walk::PARTIAL_GAP_BYTES)
     }
 
     fn earliest_start(&self) -> u64 {

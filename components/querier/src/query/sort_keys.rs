@@ -12,6 +12,7 @@ use vivace_protocol::internal::{Cost, ExcludedTraces, JobOutput, Partial, QueryJ
 use vivace_shards::breathe;
 use vivace_traceql::Intrinsic;
 
+use super::choice::BlockJob;
 use super::derived::Derived;
 use super::plan::QueryPlan;
 use super::prune::{Candidates, row_groups_of};
@@ -64,6 +65,7 @@ impl Querier {
                 options: plan.options,
                 places: Vec::new(),
             },
+            matching: None,
             parts: Vec::new(),
             memory: FoundMemory::default(),
         };
@@ -71,20 +73,59 @@ impl Querier {
         // The index has the matches of any time range, so errors outside this one would fail the query.
         let has_index =
             plan.options.order == Order::Newest && plan.never_fails && job.apart.is_empty();
-        match &self.candidates(job, query, meta, part, &mut cost).await {
-            None => {}
-            Some(candidates) if has_index => {
-                let chunks = self.chunks_of(job, meta, (part, candidates), &mut cost);
-                for (group, rows) in chunks.await? {
-                    let chunk = (meta, group, rows);
-                    let index = self.time_index(job, plan, chunk, &mut cost);
-                    index.await?.newest(&plan.window, &mut scan.top, &mut cost);
-                    breathe().await;
+        if let Some(candidates) = &self.candidates(job, query, meta, part, &mut cost).await {
+            let block = BlockJob {
+                job,
+                plan: query,
+                meta,
+                part,
+            };
+            let mut chunks = self
+                .chunks_of(job, meta, (part, candidates), &mut cost)
+                .await?;
+            let is_indexed = |(group, rows): &(usize, Range<u32>)| {
+                let key = Derived::Matching(*group, rows.clone(), Arc::clone(&plan.query));
+                self.caches()
+                    .parts
+                    .contains_key(&key.of(tenant, meta.block_id))
+            };
+            let matches = match has_index && chunks.iter().all(is_indexed) {
+                true => None,
+                false => {
+                    self.matching_rows(block, plan, (candidates, &(0..=u64::MAX)), &mut cost)
+                        .await?
                 }
-            }
-            Some(candidates) => {
+            };
+            if !has_index && matches.is_none() {
+                chunks.clear();
                 self.walk_candidates(tenant, meta, (part, candidates), &mut scan, &mut cost)
                     .await?;
+            }
+            for (group, rows) in chunks {
+                let traces = matches.as_ref().map(|groups| {
+                    match groups.iter().find(|(of, _)| *of == group) {
+                        Some((_, all)) => Bitmap::from_fn(rows.len() as u32, |trace| {
+                            all.contains(rows.start + trace)
+                        }),
+                        None => Bitmap::empty(rows.len() as u32),
+                    }
+                });
+                if has_index {
+                    let index = self.time_index(job, plan, (meta, group, rows), traces, &mut cost);
+                    index.await?.newest(&plan.window, &mut scan.top, &mut cost);
+                } else if traces.as_ref().is_some_and(|traces| !traces.is_empty()) {
+                    scan.matching = traces;
+                    let mut read = Cost::default();
+                    self.walk_range(tenant, meta, group, rows, &mut scan, &mut read)
+                        .await
+                        .map(drop)?;
+                    // Only columns of traces were read.
+                    cost.add(Cost {
+                        inspected_spans: 0,
+                        ..read
+                    });
+                }
+                breathe().await;
             }
         }
         scan.memory.grows(size_of_val(&scan.top.places[..]))?;
@@ -115,12 +156,13 @@ impl Querier {
         Ok(chunks)
     }
 
-    /// From the cache; what is missing there is read.
+    /// From the cache, or with the matches that the projection has found; what is missing is read.
     async fn time_index<'p>(
         &self,
         job: &QueryJob,
         plan: &'p SearchPlan,
         (meta, group, rows): (&Arc<BlockMeta>, usize, Range<u32>),
+        projected: Option<Bitmap>,
         cost: &mut Cost,
     ) -> Result<TimeIndex<'p>, Error> {
         let (caches, tenant) = (self.caches(), &job.caller.tenant);
@@ -128,7 +170,19 @@ impl Querier {
         let by_start = key(Derived::ByStart(group, rows.clone()));
         let query = Arc::clone(&plan.query);
         let matching = key(Derived::Matching(group, rows.clone(), query));
-        let known = caches.derived::<Matching>(&matching);
+        let keep = |new: &Arc<Matching>| {
+            let bytes = new.traces.len() as usize / 8 + plan.query.len();
+            caches.put_derived(matching.clone(), Arc::clone(new), bytes);
+        };
+        let projected = projected.map(|traces| {
+            Arc::new(Matching {
+                dedicated: Arc::clone(&job.dedicated),
+                traces,
+            })
+        });
+        let known = projected
+            .inspect(keep)
+            .or_else(|| caches.derived(&matching));
         let mut index = TimeIndex {
             plan,
             dedicated: Arc::clone(&job.dedicated),
@@ -148,10 +202,11 @@ impl Querier {
             read.inspected_spans = 0;
         }
         cost.add(read);
-        if let Some(new) = index.matching.as_ref().filter(|_| !had_matching) {
-            let bytes = new.traces.len() as usize / 8 + plan.query.len();
-            caches.put_derived(matching, Arc::clone(new), bytes);
-        }
+        index
+            .matching
+            .iter()
+            .filter(|_| !had_matching)
+            .for_each(keep);
         if let Some(new) = index.by_start.as_ref().filter(|_| !had_rows) {
             caches.put_derived(by_start, Arc::clone(new), size_of_val(&new[..]));
         }
@@ -256,6 +311,8 @@ struct Scan<'j> {
     /// Traces that may have spans elsewhere.
     apart: Option<&'j ExcludedTraces>,
     top: Top,
+    /// The traces of the next chunk that pass the filters, if the projection has found them.
+    matching: Option<Bitmap>,
     parts: Vec<Part>,
     /// Of `parts`.
     memory: FoundMemory,
@@ -265,12 +322,30 @@ impl Visitor for Scan<'_> {
     async fn visit(&mut self, chunk: &mut dyn Chunk) -> Result<ControlFlow<()>, VisitError> {
         let apart = self.apart;
         let is_elsewhere = |id: TraceId| apart.is_some_and(|apart| apart.contains(&id));
+        let among = self
+            .matching
+            .take()
+            .map(|traces| chunk.shape().spans_of_all(&traces));
+        let plan = if among.is_some() {
+            &self.plan.unfiltered
+        } else {
+            &self.plan.plan
+        };
         let scope = Scope {
+            among: among.as_ref(),
             window: Some(self.plan.window.clone()),
             elsewhere: apart.map(|_| &is_elsewhere as &dyn Fn(TraceId) -> bool),
             ..Scope::default()
         };
-        let mut matches = find(&self.plan.plan, chunk, &scope, breathe).await?;
+        let mut matches = find(plan, chunk, &scope, breathe).await?;
+        if let Some(among) = &among {
+            // Without filters, every split trace has passed.
+            let ids = chunk.trace_ids().unwrap_or_default();
+            matches.elsewhere.retain(|part| {
+                ids.binary_search(&part.trace)
+                    .is_ok_and(|trace| among.any_of(chunk.shape().spans_of(trace as u32)))
+            });
+        }
         let parts = size_of_val(&matches.elsewhere[..]);
         self.memory.grows(parts).map_err(VisitError::Other)?;
         self.parts.append(&mut matches.elsewhere);

@@ -117,7 +117,7 @@ pub(super) struct Tags<'j> {
     found: FoundTags,
     /// How many values there are without the filters, if that is known.
     distinct: Option<usize>,
-    parts: Vec<Part>,
+    pub parts: Vec<Part>,
     /// Of `parts`.
     memory: FoundMemory,
 }

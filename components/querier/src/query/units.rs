@@ -2,18 +2,24 @@
 
 use std::sync::Arc;
 
+use futures_util::{StreamExt, stream};
 use vivace_block::BlockMeta;
 use vivace_boxed::boxed;
+use vivace_protocol::internal::Cost;
 use vivace_protocol::internal::QueryJob;
 
+use super::choice::{BlockJob, Choice};
+use super::plan::{Kind, QueryPlan};
 use super::view::{ScanUnit, TenantView};
 use crate::Error;
+use crate::limits::SIDECARS_AT_ONCE;
 use crate::limits::{SPLIT_BLOCK_BYTES, UNITS_PER_WORKER};
 use crate::lookup::Querier;
 
 impl Querier {
     /// Units of about `target_bytes`, newest first. If these are too few to keep `workers` busy until the end, large blocks are split
-    /// further. A block whose sidecar answers the query, or rules out nearly all of it, is one unit.
+    /// further. A block whose sidecar answers the query, or rules out nearly all of it, is one unit. One that is
+    /// answered from its projection has a unit for each segment.
     #[boxed]
     pub async fn units(
         &self,
@@ -36,32 +42,69 @@ impl Querier {
         };
         let split = view.blocks.iter().filter(|meta| parts(meta) > 1);
         let split: Vec<_> = split.cloned().collect();
-        let answered = self.answered_by_sidecar(job, &split).await?;
-        let pruned = self.mostly_pruned(job, &plan, &split).await;
-        let is_set = |flags: &[bool], at: usize| flags.get(at) == Some(&true);
-        let mut answered = (0..).map(|at| is_set(&answered, at) || is_set(&pruned, at));
+        let mut chosen = self.parts_by_source(job, &plan, &split).await;
+        let open = split
+            .iter()
+            .zip(&chosen)
+            .filter(|(_, parts)| parts.is_none());
+        let open: Vec<_> = open.map(|(meta, _)| Arc::clone(meta)).collect();
+        let pruned = self.mostly_pruned(job, &plan, &open).await;
+        for (parts, is_pruned) in chosen
+            .iter_mut()
+            .filter(|parts| parts.is_none())
+            .zip(pruned)
+        {
+            *parts = is_pruned.then_some(1);
+        }
+        let mut chosen = chosen.into_iter();
         Ok(view.units_of(|meta| match parts(meta) {
-            2.. if answered.next() == Some(true) => 1,
+            parts @ 2.. => chosen.next().flatten().unwrap_or(parts),
             parts => parts,
         }))
     }
 
-    /// For each of some blocks, whether its sidecar answers a query for the whole block. Missing entries are false.
-    async fn answered_by_sidecar(
+    /// Returns for each of some blocks the number of units that suits its source, or None if it is scanned.
+    async fn parts_by_source(
         &self,
-        job: &Arc<QueryJob>,
+        job: &QueryJob,
+        plan: &QueryPlan,
         blocks: &[Arc<BlockMeta>],
-    ) -> Result<Vec<bool>, Error> {
-        let plan = self.plan(job)?;
-        Ok(match &plan.kind {
-            super::plan::Kind::Metrics(metrics) => {
-                match super::rollup::RollupQuery::new(job, metrics, plan.mask.as_ref()) {
-                    Some(query) => self.have_rollups(&query, blocks).await,
-                    None => Vec::new(),
-                }
+    ) -> Vec<Option<u64>> {
+        let mut parts = match &plan.kind {
+            // Most searches end before they have needed the sidecars of all blocks.
+            Kind::Search(_) | Kind::Causes(_) => Vec::new(),
+            Kind::Tags(tags) if !tags.is_filtered() => {
+                let answered = self.answered_by_tag_sections(job, tags, blocks).await;
+                answered
+                    .into_iter()
+                    .map(|is_answered| is_answered.then_some(1))
+                    .collect()
             }
-            super::plan::Kind::Tags(tags) => self.answered_by_tag_sections(job, tags, blocks).await,
-            super::plan::Kind::Search(_) | super::plan::Kind::Causes(_) => Vec::new(),
-        })
+            Kind::Metrics(_) | Kind::Tags(_) => {
+                let parts = stream::iter(blocks).map(async |meta| {
+                    vivace_shards::breathe().await;
+                    match self
+                        .choose(
+                            BlockJob {
+                                job,
+                                plan,
+                                meta,
+                                part: (0, 1),
+                            },
+                            true,
+                            &mut Cost::default(),
+                        )
+                        .await
+                    {
+                        Choice::Rollup(_) => Some(1),
+                        Choice::Projection(_, index) => Some(index.parts.into()),
+                        Choice::Scan(_) => None,
+                    }
+                });
+                parts.buffered(SIDECARS_AT_ONCE).collect().await
+            }
+        };
+        parts.resize(blocks.len(), None);
+        parts
     }
 }

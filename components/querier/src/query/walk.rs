@@ -171,16 +171,13 @@ impl Querier {
                 continue;
             }
             for range in self.candidate_chunks(&open, group, candidates) {
-                while !candidates.are_rare
-                    && let Some(spans) = visitor.next_probe(spans_in(&open, group, &range))
+                if !candidates.are_rare
+                    && self
+                        .probe_chunk(rows, &open, (group, &range), visitor, cost)
+                        .await?
+                        .is_break()
                 {
-                    let (probe, before) = (first_rows(&open, group, &range, spans), *cost);
-                    let flow = self.visit_rows(rows, &open, (group, probe), visitor, cost);
-                    if flow.await?.is_break() {
-                        return Ok(());
-                    }
-                    // The whole chunk counts them again.
-                    *cost = before;
+                    return Ok(());
                 }
                 let flow = self
                     .visit_rows(rows, &open, (group, range), visitor, cost)
@@ -192,6 +189,64 @@ impl Querier {
             }
         }
         Ok(())
+    }
+
+    /// Shows a visitor only the probes of the first chunk in a part of a block.
+    pub(super) async fn probe<V: Visitor>(
+        &self,
+        tenant: &Arc<str>,
+        meta: &Arc<BlockMeta>,
+        (part, candidates): ((u32, u32), &Candidates<'_>),
+        visitor: &mut V,
+        cost: &mut Cost,
+    ) -> Result<ControlFlow<()>, Error> {
+        let rows = self.rows(tenant, meta);
+        let outcome = async {
+            let open = self.open_block(tenant, meta, &rows).await?;
+            let first = row_groups_of(part, open.row_groups().len()).find_map(|group| {
+                Some((
+                    group,
+                    self.candidate_chunks(&open, group, candidates)
+                        .into_iter()
+                        .next()?,
+                ))
+            });
+            match first {
+                Some((group, range)) => {
+                    self.probe_chunk(&rows, &open, (group, &range), visitor, cost)
+                        .await
+                }
+                None => Ok(ControlFlow::Continue(())),
+            }
+        };
+        let outcome = outcome.await;
+        let (reads, bytes) = rows.cost();
+        cost.reads += reads;
+        cost.read_bytes += bytes;
+        self.judged(meta, outcome).await
+    }
+
+    async fn probe_chunk<V: Visitor>(
+        &self,
+        rows: &DataRanges<'_>,
+        open: &Arc<OpenBlock>,
+        (group, range): (usize, &Range<u32>),
+        visitor: &mut V,
+        cost: &mut Cost,
+    ) -> Result<ControlFlow<()>, Error> {
+        while let Some(spans) = visitor.next_probe(spans_in(open, group, range)) {
+            let (probe, before) = (first_rows(open, group, range, spans), *cost);
+            if self
+                .visit_rows(rows, open, (group, probe), visitor, cost)
+                .await?
+                .is_break()
+            {
+                return Ok(ControlFlow::Break(()));
+            }
+            // The whole chunk counts them again.
+            *cost = before;
+        }
+        Ok(ControlFlow::Continue(()))
     }
 
     /// Shows a visitor any rows of a row group as one chunk. What is decoded is cached for exactly these rows.

@@ -4,6 +4,7 @@ mod compacted;
 mod jobs;
 mod limited;
 mod lookup;
+mod projection;
 mod pruning;
 mod rollups;
 mod splits;

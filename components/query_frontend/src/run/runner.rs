@@ -332,7 +332,7 @@ impl<T: 'static> Runner<T> {
             self.running_newest.swap_remove(at);
         }
         let (found, cost) = done.result?;
-        let is_pruned = cost.inspected_spans == 0 && done.newest != u64::MAX;
+        let is_pruned = cost.scanned_spans() == 0 && done.newest != u64::MAX;
         self.width = self.width.saturating_add(match is_pruned {
             true => MORE_JOBS_IF_PRUNED,
             false => MORE_JOBS,

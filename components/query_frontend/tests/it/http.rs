@@ -34,7 +34,7 @@ fn a_search_is_answered_in_every_form() {
         assert_eq!(specs, ["{} 100..200 spans 7 limit 5"]);
 
         let answer = world.get("a", &format!("{search}&stats=all")).await;
-        let reads = r#""7","backendReads":"1","backendBytes":"50","additionalMetrics":{"blocksBytes":"0","blocksNanos":"0","joinsBytes":"0","joinsNanos":"0","liveDataBytes":"0","liveDataNanos":"0"}}"#;
+        let reads = r#""7","backendReads":"1","backendBytes":"50","additionalMetrics":{"blocksBytes":"0","blocksNanos":"0","joinsBytes":"0","joinsNanos":"0","liveDataBytes":"0","liveDataNanos":"0","projectionSpans":"0","rollupSpans":"0","scannedSpans":"7"}}"#;
         assert_eq!(answer.text(), want.replace(r#""7"}"#, reads));
 
         let answer = world.get_with("a", search, "application/protobuf").await;

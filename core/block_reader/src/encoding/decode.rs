@@ -182,7 +182,15 @@ fn plain_bools(body: &[u8], pick: Pick, budget: &mut Budget, out: &mut Vec<bool>
         return Err(ends());
     }
     budget.take(pick.take)?;
-    out.extend((pick.skip..end).map(|index| body[index / 8] >> (index % 8) & 1 == 1));
+    // Most booleans are flags for arrays, and false.
+    let start = out.len();
+    out.resize(start + pick.take, false);
+    let bytes = (pick.skip / 8..).zip(&body[pick.skip / 8..end.div_ceil(8)]);
+    for (number, byte) in bytes.filter(|(_, byte)| **byte != 0) {
+        for index in (number * 8).max(pick.skip)..(number * 8 + 8).min(end) {
+            out[start + index - pick.skip] = byte >> (index % 8) & 1 == 1;
+        }
+    }
     Ok(())
 }
 
@@ -255,20 +263,36 @@ fn delta_bytes(body: &[u8], pick: Pick, budget: &mut Budget, out: &mut ByteArray
     let suffixes = body.get(prefixes.clone().end()?..).unwrap_or_default();
     let mut lengths = DeltaInts::new(suffixes)?;
     let data = suffixes.get(lengths.clone().end()?..).unwrap_or_default();
-    let mut value = Vec::new();
-    let mut at = 0_usize;
-    let end = pick.skip.checked_add(pick.take).ok_or_else(ends)?;
-    for index in 0..end {
-        let prefix = length(prefixes.next()?)?;
-        if prefix > value.len() {
-            return Err(Malformed::new("prefix is longer than the previous value"));
+    // The value is at the start of a buffer that has `SHORT` bytes to spare, so that short ones are copied with a fixed length.
+    const SHORT: usize = 16;
+    let (mut value, mut size, mut rest) = (vec![0; SHORT], 0, data);
+    let (end, mut numbers) = (
+        pick.skip.checked_add(pick.take).ok_or_else(ends)?,
+        Vec::new(),
+    );
+    for first in (0..end).step_by(SPLIT_AT_ONCE) {
+        let count = SPLIT_AT_ONCE.min(end - first);
+        numbers.clear();
+        for ints in [&mut prefixes, &mut lengths] {
+            ints.read(count, &mut numbers, std::convert::identity)?;
         }
-        let end = at.checked_add(length(lengths.next()?)?).ok_or_else(ends)?;
-        value.truncate(prefix);
-        value.extend_from_slice(data.get(at..end).ok_or_else(ends)?);
-        at = end;
-        if index >= pick.skip {
-            push(&value, budget, out)?;
+        for ((&prefix, &suffix), index) in numbers.iter().zip(&numbers[count..]).zip(first..) {
+            let (prefix, short) = (length(prefix)?, rest.first_chunk::<SHORT>());
+            if prefix > size {
+                return Err(Malformed::new("prefix is longer than the previous value"));
+            }
+            let suffix = rest.split_off(..length(suffix)?).ok_or_else(ends)?;
+            size = prefix + suffix.len();
+            if value.len() < size + SHORT {
+                value.resize(size + SHORT, 0);
+            }
+            match (short, value[prefix..].first_chunk_mut()) {
+                (Some(short), Some(place)) if suffix.len() <= SHORT => *place = *short,
+                _ => value[prefix..size].copy_from_slice(suffix),
+            }
+            if index >= pick.skip {
+                push(&value[..size], budget, out)?;
+            }
         }
     }
     Ok(())

@@ -13,7 +13,7 @@ use vivace_block::schema::Physical;
 use vivace_model::TraceId;
 
 use super::leaves::Leaf;
-use super::nulls::{self, NullCounts};
+use super::nulls::{self, Summaries};
 use crate::error::{Corrupt, Malformed};
 use crate::limits::{MAX_CHUNKS, MAX_FOOTER_KEYS, MAX_ROW_GROUPS, MAX_SCHEMA_NODES};
 use crate::page::Codec;
@@ -26,7 +26,7 @@ pub(super) struct ChunkAt {
     pub bytes: u64,
     pub uncompressed: u32,
     pub slots: u64,
-    pub nulls: Option<u64>,
+    pub summary: nulls::Summary,
     pub offset_index: Option<Range<u64>>,
     pub column_index: Option<Range<u64>>,
 }
@@ -66,7 +66,7 @@ impl Footer {
 
 /// Counts what the parser would reserve memory for, or recurse into, and finds lengths and types that can't be. Returns
 /// how many slots of each chunk have no value.
-fn screen(bytes: &[u8]) -> Decoded<NullCounts> {
+fn screen(bytes: &[u8]) -> Decoded<Summaries> {
     let mut thrift = Thrift::new(bytes);
     let mut null_counts = Vec::new();
     let mut last = 0;
@@ -129,7 +129,7 @@ pub(super) fn parse(
     }
     let mut out = Vec::with_capacity(groups.len());
     for (number, group) in groups.iter().enumerate() {
-        let nulls = |position: usize| *null_counts.get(number)?.get(position)?;
+        let nulls = |position: usize| null_counts.get(number)?.get(position).copied();
         let rows = u32::try_from(group.num_rows()).map_err(|_| {
             Malformed::new(format!(
                 "invalid row count in row group: {}",
@@ -143,7 +143,7 @@ pub(super) fn parse(
                 .columns()
                 .get(position)
                 .ok_or_else(|| Malformed::new("column is missing from the row group"))
-                .and_then(|chunk| chunk_at(chunk, nulls(position), offset))
+                .and_then(|chunk| chunk_at(chunk, nulls(position).unwrap_or_default(), offset))
                 .map_err(|error| error.in_column(&leaf.path, offset))?;
             chunks.push(chunk);
         }
@@ -220,7 +220,7 @@ fn physical(kind: Type) -> Option<Physical> {
 }
 
 /// `end` is where the footer begins.
-fn chunk_at(chunk: &ColumnChunkMetaData, nulls: Option<u64>, end: u64) -> Decoded<ChunkAt> {
+fn chunk_at(chunk: &ColumnChunkMetaData, summary: nulls::Summary, end: u64) -> Decoded<ChunkAt> {
     let codec = match chunk.compression() {
         Compression::UNCOMPRESSED => Codec::None,
         Compression::SNAPPY => Codec::Snappy,
@@ -266,7 +266,7 @@ fn chunk_at(chunk: &ColumnChunkMetaData, nulls: Option<u64>, end: u64) -> Decode
         bytes,
         uncompressed: u32::try_from(chunk.uncompressed_size().max(0)).unwrap_or(u32::MAX),
         slots: number(chunk.num_values())?,
-        nulls,
+        summary,
         offset_index: index(chunk.offset_index_offset(), chunk.offset_index_length())?,
         column_index: index(chunk.column_index_offset(), chunk.column_index_length())?,
     })

@@ -2,6 +2,8 @@
 
 use std::ops::{Range, RangeInclusive};
 
+use bytes::Bytes;
+use vivace_block::schema::Physical;
 use vivace_boxed::boxed;
 use vivace_model::TraceId;
 use vivace_pause::Pause;
@@ -11,8 +13,10 @@ use crate::error::{Malformed, ReadError};
 use crate::fetch::Fetched;
 use crate::limits::{MAX_PAGE_BYTES, RESERVED_SLOTS};
 use crate::page::Wanted;
+use crate::page::{Beside, Codec, ColumnPage, Header, RawPage, RowRange, Shape};
 use crate::ranges::Ranges;
 use crate::row::{Places, padded};
+use crate::values::ByteArrays;
 use crate::values::{Budget, Values};
 
 /// `TraceID` is the first leaf in every format.
@@ -51,6 +55,36 @@ impl RowGroup {
             last_id: self.last_id,
             page_ids: Vec::new(),
         }
+    }
+}
+
+/// Decodes one page of the `TraceID` column without the footer. None: it is corrupt, or needs a dictionary.
+pub fn decode_id_page(bytes: &Bytes, codec: Codec) -> Option<ByteArrays> {
+    let shape = Shape {
+        physical: Physical::ByteArray,
+        max_rep: 0,
+        max_def: 0,
+    };
+    let raw = RawPage::new(Header::parse(bytes).ok()?, bytes, codec, shape).ok()?;
+    let rows = RowRange {
+        start: 0,
+        end: u64::MAX,
+        wanted: Wanted::VALUES,
+    };
+    let (mut page, budget) = (ColumnPage::new(shape), &mut Budget::of_trace());
+    let no_dictionary = || Err(Malformed::new("trace IDs are dictionary-encoded"));
+    page.append(
+        &raw,
+        shape,
+        (0, rows),
+        &mut Beside::default(),
+        no_dictionary,
+        budget,
+    )
+    .ok()?;
+    match page.values {
+        Values::Bytes(ids) => Some(ids),
+        _ => None,
     }
 }
 

@@ -39,7 +39,8 @@ pub(super) fn build(
                 bytes: chunk.bytes,
                 uncompressed: chunk.uncompressed,
                 slots: chunk.slots,
-                nulls: chunk.nulls,
+                nulls: chunk.summary.nulls,
+                is_all_false: chunk.summary.is_all_false,
                 pages: first as u32..pages.len() as u32,
                 column_index: chunk.column_index.clone(),
             });

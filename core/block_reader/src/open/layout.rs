@@ -29,6 +29,8 @@ pub struct Chunk {
     pub slots: u64,
     /// Those of them without a value, by the statistics of the footer.
     pub nulls: Option<u64>,
+    /// Of booleans: the statistics say that none is true.
+    pub is_all_false: bool,
     /// Data pages in `RowGroup::pages`; empty when the file has no offset index for it.
     pub(crate) pages: Range<u32>,
     /// Where the column index is, for those who want the bounds of pages.

@@ -25,6 +25,7 @@ use crate::limits::{
 use crate::ranges::Ranges;
 use crate::row::Places;
 
+pub use ids::decode_id_page;
 pub use layout::{Chunk, PageAt, RowGroup};
 pub use leaves::{Leaf, OldColumn, Part};
 

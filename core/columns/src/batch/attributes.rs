@@ -176,6 +176,7 @@ pub(super) async fn table(
     pause: &mut Pacer,
 ) -> AttributeTable {
     let mut table = AttributeTable {
+        hidden: Vec::new(),
         level,
         owners: Vec::new(),
         keys: Vec::new(),

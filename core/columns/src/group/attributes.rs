@@ -6,12 +6,13 @@ use vivace_block::WellKnown;
 use vivace_block_reader::{DefLevels, Dictionary, RepLevels, Values, Wanted};
 
 use super::error::LoadError;
-use super::limits::{KEYS_AT_ONCE, SLOTS_PER_PAUSE};
-use super::owners::Levels;
+use super::limits::SLOTS_PER_PAUSE;
+use super::owners::{Levels, Owners};
 use super::places::{AttributeLeaves, Extent, kinds_of};
 use super::slots::ValueSlots;
 use super::source::Source;
 use super::strings::texts;
+use crate::Bitmap;
 use crate::cells::{CellKind, Cells, array_bits, is_told};
 use crate::column::Level;
 use crate::several::Found;
@@ -30,8 +31,7 @@ pub(super) struct Keys {
     /// By attribute: number of `names`.
     pub codes: Vec<u32>,
     pub names: Strings,
-    /// First attribute of each owner that was read, and the number of all.
-    pub starts: Vec<u32>,
+    pub owners: Owners,
     pub slots: usize,
     /// By attribute; None: the same number, because each slot has one.
     slot_of: Option<Vec<u32>>,
@@ -40,9 +40,12 @@ pub(super) struct Keys {
 /// What was decoded of a level.
 pub(super) struct LevelAttributes {
     pub leaves: AttributeLeaves,
+    /// Those of them that have to be read.
+    needed: Vec<usize>,
     /// What the rest is of; None: nothing was decoded.
     extent: Option<Extent>,
     pub keys: Option<Keys>,
+    /// Empty if there is no array.
     is_array: Option<Vec<bool>>,
     /// Inner None: the leaf has no value at all.
     values: [Option<Option<ValueSlots>>; 4],
@@ -63,15 +66,27 @@ fn has(dictionary: &Dictionary, text: &str) -> bool {
 }
 
 impl LevelAttributes {
-    pub fn new(leaves: AttributeLeaves) -> Self {
-        Self {
+    /// Leaves that have nothing to tell, by the statistics of the footer, count as decoded.
+    pub fn new(leaves: AttributeLeaves, source: &Source<'_>) -> Self {
+        let slots = source.slots_of(leaves.key);
+        let has_no_arrays = source.is_all_false(leaves.is_array)
+            && leaves
+                .values
+                .iter()
+                .all(|leaf| source.slots_of(*leaf) == slots);
+        let is_empty =
+            |leaf: usize| source.slots_of(leaf) == slots && source.nulls_of(leaf) == Some(slots);
+        let mut this = Self {
             leaves,
+            needed: Vec::new(),
             extent: None,
             keys: None,
-            is_array: None,
-            values: [const { None }; 4],
+            is_array: has_no_arrays.then(Vec::new),
+            values: leaves.values.map(|leaf| is_empty(leaf).then_some(None)),
             held: 0,
-        }
+        };
+        this.needed = this.undecoded();
+        this
     }
 
     /// Whether the row group has no attribute with this key on this level, as far as that is known without reading more.
@@ -82,9 +97,13 @@ impl LevelAttributes {
 
     /// Leaves that are not decoded for these traces.
     pub fn missing(&self, traces: &Range<u32>) -> Vec<usize> {
-        if !self.covers(traces) {
-            return self.leaves.all().into();
+        match self.covers(traces) {
+            true => self.undecoded(),
+            false => self.needed.clone(),
         }
+    }
+
+    fn undecoded(&self) -> Vec<usize> {
         let mut missing = Vec::new();
         missing.extend(self.keys.is_none().then_some(self.leaves.key));
         missing.extend(self.is_array.is_none().then_some(self.leaves.is_array));
@@ -121,7 +140,7 @@ impl LevelAttributes {
             return Ok(extent.clone());
         }
         source.release(self.held);
-        *self = Self::new(self.leaves);
+        *self = Self::new(self.leaves, source);
         let leaf = self.leaves.key;
         let levels = source.leaf(leaf).map(|leaf| (leaf.max_rep, leaf.max_def));
         let (max_rep, max_def) = levels.unwrap_or((0, 0));
@@ -139,8 +158,9 @@ impl LevelAttributes {
             max_def,
             owner_def: max_def.saturating_sub(1),
         };
-        let starts = levels.starts(wanted.owners.len());
-        let starts = starts.ok_or_else(|| {
+        let owners = levels.owners(wanted.owners.len());
+        let owners = owners.filter(|owners| owners.elements.count() as usize == page.values.len());
+        let owners = owners.ok_or_else(|| {
             source.corrupt(
                 leaf,
                 "attribute lists do not match the number of parent records",
@@ -148,11 +168,7 @@ impl LevelAttributes {
         })?;
         source.worked(page.slots).await;
         let slots = page.slots;
-        let slot_of = (page.values.len() != slots).then(|| {
-            let defs = (0..).zip(&page.def_levels);
-            let with_one = defs.filter(|(_, def)| **def == max_def);
-            with_one.map(|(slot, _)| slot).collect::<Vec<u32>>()
-        });
+        let slot_of = (page.values.len() != slots).then(|| owners.elements.to_vec());
         let (codes, names) = match (page.values, data.dictionary) {
             (Values::Codes(codes), Some(dictionary)) => (codes, Strings::of_dictionary(dictionary)),
             (values @ Values::Bytes(_), _) => distinct(&values),
@@ -161,7 +177,7 @@ impl LevelAttributes {
         let keys = Keys {
             codes,
             names,
-            starts,
+            owners,
             slots,
             slot_of,
         };
@@ -215,7 +231,10 @@ impl LevelAttributes {
             return Ok(());
         };
         let parts = Wanted {
-            rep: RepLevels::Repeats,
+            rep: match source.slots_of(leaf) == source.slots_of(self.leaves.key) {
+                true => RepLevels::None,
+                false => RepLevels::Repeats,
+            },
             def: DefLevels::Present,
             values: true,
         };
@@ -331,7 +350,7 @@ impl LevelAttributes {
     }
 
     /// The value of an attribute in the leaf of a type; elements of arrays are appended. Nil: it has none there.
-    #[inline]
+    #[inline(always)]
     fn value_in(&self, kind: usize, attribute: usize, elements: &mut Vec<u64>) -> (CellKind, u64) {
         const NONE: (CellKind, u64) = (CellKind::Nil, 0);
         let (Some(keys), Some(slots)) = (&self.keys, self.slots(kind)) else {
@@ -379,41 +398,50 @@ impl LevelAttributes {
         self.without_value(attribute)
     }
 
-    /// After `read_all`: the first value of each slot of `Key`, leaf by leaf, which is much faster than `value` for each.
-    pub async fn first_values(&self, source: &mut Source<'_>) -> Vec<(CellKind, u64)> {
-        let count = self.keys.as_ref().map_or(0, |keys| keys.slots);
-        let mut firsts = vec![(CellKind::Nil, 0); count];
+    /// After `read_all`: the kind and the bits of every attribute. Leaf by leaf, this is much faster than `value` for each.
+    pub async fn all_values(
+        &self,
+        source: &mut Source<'_>,
+        elements: &mut Vec<u64>,
+    ) -> (Vec<CellKind>, Vec<u64>) {
+        let Some(keys) = &self.keys else {
+            return Default::default();
+        };
+        let (mut kinds, mut bits) = (vec![CellKind::Nil; keys.slots], vec![0; keys.slots]);
         // The first leaf with a value counts.
         for (leaf, (kind, _)) in KINDS.into_iter().enumerate().rev() {
             let Some(slots) = self.slots(leaf) else {
                 continue;
             };
-            slots.for_each_first(|slot, value| {
-                if let Some(first) = firsts.get_mut(slot) {
-                    *first = (kind, bits_at(&slots.values, value));
+            let (kinds, bits) = (&mut kinds[..], &mut bits[..]);
+            let mut set = |slot: usize, value: u64| {
+                if let (Some(of_slot), Some(bits)) = (kinds.get_mut(slot), bits.get_mut(slot)) {
+                    (*of_slot, *bits) = (kind, value);
                 }
-            });
+            };
+            match &slots.values {
+                Values::Codes(codes) => {
+                    slots.for_each_first(|slot, value| set(slot, codes[value].into()))
+                }
+                values => slots.for_each_first(|slot, value| set(slot, bits_at(values, value))),
+            }
             source.worked(slots.values.len()).await;
         }
-        firsts
-    }
-
-    /// The same as `value`, given `first_values`.
-    #[inline]
-    pub fn value_among(
-        &self,
-        firsts: &[(CellKind, u64)],
-        attribute: usize,
-        elements: &mut Vec<u64>,
-    ) -> (CellKind, u64) {
-        let slot = match self.keys.as_ref().and_then(|keys| keys.slot_of.as_ref()) {
-            None => Some(attribute),
-            Some(slot_of) => slot_of.get(attribute).map(|&slot| slot as usize),
-        };
-        match slot.and_then(|slot| firsts.get(slot)) {
-            Some(first) if !self.is_array_at(attribute) => *first,
-            _ => self.value(attribute, elements),
+        for (attribute, &slot) in keys.slot_of.iter().flatten().enumerate() {
+            (kinds[attribute], bits[attribute]) = (kinds[slot as usize], bits[slot as usize]);
         }
+        kinds.truncate(keys.codes.len());
+        bits.truncate(keys.codes.len());
+        for (attribute, _) in self
+            .is_array
+            .iter()
+            .flatten()
+            .enumerate()
+            .filter(|(_, is_array)| **is_array)
+        {
+            (kinds[attribute], bits[attribute]) = self.value(attribute, elements);
+        }
+        (kinds, bits)
     }
 
     /// The column of a key.
@@ -433,7 +461,9 @@ impl LevelAttributes {
         let (Some(keys), Some(code)) = (keys, code) else {
             return nil();
         };
-        let (at, attributes) = scan(keys, code, source).await;
+        let attributes = Bitmap::equal_codes(&keys.codes, code).to_vec();
+        let at = keys.owners_of(attributes.clone());
+        source.worked(keys.codes.len()).await;
         if at.is_empty() {
             return nil();
         }
@@ -454,12 +484,20 @@ impl LevelAttributes {
                 .chunks_mut(SLOTS_PER_PAUSE)
                 .zip(bits.chunks_mut(SLOTS_PER_PAUSE));
             for ((kinds, bits), attributes) in places.zip(attributes.chunks(SLOTS_PER_PAUSE)) {
-                for ((of_cell, value), &attribute) in kinds.iter_mut().zip(bits).zip(attributes) {
-                    if *of_cell == CellKind::Nil {
-                        (*of_cell, *value) = self.value_in(kind, attribute as usize, &mut elements);
-                        left -= usize::from(*of_cell != CellKind::Nil);
-                    }
-                }
+                vivace_simd::wide(
+                    #[inline(always)]
+                    || {
+                        for ((of_cell, value), &attribute) in
+                            kinds.iter_mut().zip(bits).zip(attributes)
+                        {
+                            if *of_cell == CellKind::Nil {
+                                (*of_cell, *value) =
+                                    self.value_in(kind, attribute as usize, &mut elements);
+                                left -= usize::from(*of_cell != CellKind::Nil);
+                            }
+                        }
+                    },
+                );
                 source.worked(attributes.len()).await;
             }
             if kind == 0 && left < at.len() {
@@ -502,40 +540,20 @@ impl LevelAttributes {
     }
 }
 
-/// Attributes with a key, and the owner of each.
-async fn scan(keys: &Keys, code: u32, source: &mut Source<'_>) -> (Vec<u32>, Vec<u32>) {
-    let (mut at, mut attributes) = (Vec::new(), Vec::new());
-    let mut owner = 0_usize;
-    let mut ends = keys.starts.get(1..).unwrap_or_default().iter();
-    let mut end = ends.next().copied().unwrap_or(u32::MAX);
-    let parts = keys.codes.chunks(SLOTS_PER_PAUSE);
-    for (part, codes) in parts.enumerate() {
-        for (number, group) in codes.chunks(KEYS_AT_ONCE).enumerate() {
-            if !group.iter().fold(false, |any, &key| any | (key == code)) {
-                continue;
-            }
-            let first = (part * SLOTS_PER_PAUSE + number * KEYS_AT_ONCE) as u32;
-            for (&key, attribute) in group.iter().zip(first..) {
-                if key != code {
-                    continue;
-                }
-                while end <= attribute {
-                    owner += 1;
-                    end = ends.next().copied().unwrap_or(u32::MAX);
-                }
-                at.push(owner as u32);
-                attributes.push(attribute);
-            }
-        }
-        source.worked(codes.len()).await;
-    }
-    (at, attributes)
-}
-
 impl Keys {
+    /// Returns the owner of each of some attributes, counted from the first owner that was read.
+    pub fn owners_of(&self, mut attributes: Vec<u32>) -> Vec<u32> {
+        if let Some(slot_of) = &self.slot_of {
+            attributes
+                .iter_mut()
+                .for_each(|attribute| *attribute = slot_of[*attribute as usize]);
+        }
+        self.owners.of_slots(attributes)
+    }
+
     fn memory_bytes(&self) -> usize {
         let slots = self.slot_of.as_ref().map_or(0, Vec::capacity);
-        (self.codes.capacity() + self.starts.capacity() + slots) * 4
+        (self.codes.capacity() + slots) * 4 + self.slots / 4
     }
 }
 

@@ -44,9 +44,12 @@ pub enum LoadError {
         column: Box<str>,
         limit: usize,
     },
-    /// A chunk of a rollup was asked for something in which the spans of a series may differ.
+    /// A chunk of a rollup was asked for something in which the spans of a series may differ, or one of a projection for what it lacks.
     #[error("the query reads a field that is not a dimension of the rollup")]
     NotADimension,
+    /// A chunk of a projection is damaged.
+    #[error("{0}")]
+    Projection(&'static str),
 }
 
 impl LoadError {
@@ -58,6 +61,7 @@ impl LoadError {
             Self::Version3 { .. }
             | Self::NoRows { .. }
             | Self::TooMuch { .. }
+            | Self::Projection(_)
             | Self::NotADimension => false,
         }
     }

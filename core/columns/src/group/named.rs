@@ -86,16 +86,20 @@ fn with_values(
     owners: usize,
     count: usize,
 ) -> Option<Vec<u32>> {
-    // One place more than there are, so that each step can write.
-    let mut at = vec![0; count + 1];
-    let (mut owner, mut found) = (0_u32, 0);
-    for &def in def {
-        *at.get_mut(found)? = owner;
-        found += usize::from(def == max_def);
-        owner += u32::from(def >= owner_def);
-    }
-    at.truncate(found);
-    (owner as usize == owners && found == count).then_some(at)
+    let levels = super::owners::Levels {
+        rep: &[],
+        def,
+        max_rep: u8::MAX,
+        max_def,
+        owner_def,
+    };
+    let slots = levels.owners(owners)?;
+    let at = Some(slots.elements.to_vec()).filter(|at| at.len() == count)?;
+    Some(if def.len() == owners {
+        at
+    } else {
+        slots.of_slots(at)
+    })
 }
 
 #[derive(Default)]

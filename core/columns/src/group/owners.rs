@@ -1,5 +1,7 @@
 //! Which slots of a leaf belong to which owner.
 
+use crate::Bitmap;
+
 /// Levels of a leaf that hangs below its owner, repetition levels as `RepLevels::Repeats` leaves them.
 pub(super) struct Levels<'a> {
     pub rep: &'a [u8],
@@ -12,32 +14,46 @@ pub(super) struct Levels<'a> {
 }
 
 impl Levels<'_> {
+    /// None: there are not so many owners.
+    pub fn owners(&self, owners: usize) -> Option<Owners> {
+        let elements = Bitmap::equal(self.def, self.max_def);
+        let mut firsts = elements.clone();
+        for def in self.owner_def..self.max_def {
+            firsts.or(&Bitmap::equal(self.def, def));
+        }
+        firsts.subtract(&Bitmap::equal(self.rep, self.max_rep));
+        let are_all_owned = elements
+            .next_from(0)
+            .is_none_or(|slot| firsts.any_of(0..slot + 1));
+        (are_all_owned && firsts.count() as usize == owners).then_some(Owners { firsts, elements })
+    }
+
     /// The first element of each owner, and the number of all; None when there are not as many owners.
     pub fn starts(&self, owners: usize) -> Option<Vec<u32>> {
-        let mut starts = vec![0_u32; owners + 1];
-        let (mut owner, mut count) = (0_usize, 0_u32);
-        // The next slot overwrites the start unless this one begins an owner: a branch would go at random.
-        let mut step = |is_new: bool, is_element: bool| -> Option<()> {
-            *starts.get_mut(owner)? = count;
-            owner += usize::from(is_new);
-            count += u32::from(is_element);
-            Some(())
-        };
-        if self.rep.is_empty() {
-            for &def in self.def {
-                step(def >= self.owner_def, def == self.max_def)?;
-            }
-        } else {
-            for (&rep, &def) in self.rep.iter().zip(self.def) {
-                let is_new = (rep < self.max_rep) & (def >= self.owner_def);
-                step(is_new, def == self.max_def)?;
-            }
-        }
-        if owner != owners {
-            return None;
-        }
-        *starts.last_mut()? = count;
-        Some(starts)
+        Some(self.owners(owners)?.starts())
+    }
+}
+
+/// The slots of a leaf that begin an owner, and those that have an element.
+pub(super) struct Owners {
+    firsts: Bitmap,
+    pub elements: Bitmap,
+}
+
+impl Owners {
+    /// Returns the first element of each owner, and the number of all.
+    pub fn starts(&self) -> Vec<u32> {
+        let mut starts = self.firsts.to_vec();
+        starts.push(self.elements.len());
+        self.elements.rank_all(&mut starts, false);
+        starts
+    }
+
+    /// Returns the owner of each of some slots that have elements.
+    pub fn of_slots(&self, mut slots: Vec<u32>) -> Vec<u32> {
+        self.firsts.rank_all(&mut slots, true);
+        slots.iter_mut().for_each(|begun| *begun -= 1);
+        slots
     }
 }
 

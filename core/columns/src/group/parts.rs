@@ -30,7 +30,8 @@ pub enum PartName {
     TraceIds,
     ServiceStats,
     Keys(Level),
-    Table(Level),
+    /// With its owners, unless it has all.
+    Table(Level, Option<Arc<[u32]>>),
 }
 
 /// Rows of a leaf; no rows stand for its dictionary alone.

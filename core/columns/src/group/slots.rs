@@ -61,13 +61,13 @@ impl ValueSlots {
     }
 
     /// First value and number of values of a slot of `Key`.
-    #[inline]
+    #[inline(always)]
     pub fn find(&self, key_slot: usize) -> Option<(usize, usize)> {
-        let &[first, end] = self.further_before.get(key_slot / 64..)?.first_chunk()?;
-        let near = &self.further[first as usize..end as usize];
-        let before = near.partition_point(|slot| (*slot as usize) < key_slot);
-        let count = 1 + leading(&near[before..], |slot| *slot as usize == key_slot);
-        let slot = key_slot + first as usize + before;
+        let (slot, count) = if self.further.is_empty() {
+            (key_slot, 1)
+        } else {
+            self.slots_of(key_slot)?
+        };
         let word = *self.present.get(slot / 64)?;
         let bit = slot % 64;
         if word >> bit & 1 == 0 {
@@ -75,6 +75,17 @@ impl ValueSlots {
         }
         let before = (word & ((1 << bit) - 1)).count_ones();
         Some(((self.ranks.get(slot / 64)? + before) as usize, count))
+    }
+
+    /// Returns the first slot of this leaf and the number of its slots, for a slot of `Key`.
+    #[inline]
+    fn slots_of(&self, key_slot: usize) -> Option<(usize, usize)> {
+        let &[first, end] = self.further_before.get(key_slot / 64..)?.first_chunk()?;
+        let near = &self.further[first as usize..end as usize];
+        let before = near.partition_point(|slot| (*slot as usize) < key_slot);
+        let count = 1 + leading(&near[before..], |slot| *slot as usize == key_slot);
+        let slot = key_slot + first as usize + before;
+        Some((slot, count))
     }
 
     /// Calls `each` with every slot of `Key` that has a value, and its first value: what `find` says, in one pass.

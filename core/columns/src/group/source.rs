@@ -160,6 +160,14 @@ impl<'r> Source<'r> {
         group.chunks.get(leaf)?.nulls
     }
 
+    /// Whether the file says that a leaf of booleans has no true one in the row group.
+    pub fn is_all_false(&self, leaf: usize) -> bool {
+        let group = self.block.row_groups().get(self.group);
+        group
+            .and_then(|group| group.chunks.get(leaf))
+            .is_some_and(|chunk| chunk.is_all_false)
+    }
+
     /// Stored bytes of all that was looked at.
     pub fn bytes_looked_at(&self) -> u64 {
         let mut leaves: HashMap<usize, Range<u32>> = HashMap::new();
@@ -457,7 +465,16 @@ impl<'r> Source<'r> {
 }
 
 fn has_all(dictionary: &Dictionary, codes: &[u32]) -> bool {
-    let highest = codes.iter().fold(0, |highest, &code| highest.max(code));
+    let highest = vivace_simd::wide(
+        #[inline(always)]
+        || {
+            let mut highest = 0;
+            for &code in codes {
+                highest = highest.max(code);
+            }
+            highest
+        },
+    );
     codes.is_empty() || (highest as usize) < dictionary.len()
 }
 

@@ -5,19 +5,22 @@ use super::error::LoadError;
 use super::limits::SLOTS_PER_PAUSE;
 use super::places::Extent;
 use super::source::Source;
+use crate::CellKind;
 use crate::several::Rows;
 use crate::strings::Strings;
 use crate::table::AttributeTable;
 
-/// The leaves of the level must have been fetched for the wanted traces.
+/// The leaves of the level must have been fetched for the wanted traces. With `only`, the table has just these owners.
 pub(super) async fn load(
     source: &mut Source<'_>,
     attributes: &mut LevelAttributes,
     wanted: &Extent,
+    only: Option<&[u32]>,
     is_named: impl Fn(&[u8]) -> bool,
 ) -> Result<AttributeTable, LoadError> {
     let extent = attributes.read_all(source, wanted).await?;
     let mut table = AttributeTable {
+        hidden: Vec::new(),
         level: extent.level,
         owners: Vec::new(),
         keys: Vec::new(),
@@ -33,36 +36,70 @@ pub(super) async fn load(
     let left_out: Vec<bool> = (0..keys.names.len() as u64)
         .map(|number| is_named(keys.names.get(number)))
         .collect();
-    let count = keys.codes.len();
-    // Owners, keys, kinds and bits of each, and the first values.
-    let bytes = count * 17 + keys.slots * 16;
-    source.hold(attributes.leaves.key, bytes)?;
-    source.release(bytes);
-    let firsts = attributes.first_values(source).await;
-    table.owners.reserve_exact(count);
-    table.keys.reserve_exact(count);
-    table.kinds.reserve_exact(count);
-    table.bits.reserve_exact(count);
-    let mut rows = Rows::new(table, keys.names.len());
-    let mut owner = extent.owners.start;
-    let mut ends = keys.starts.get(1..).unwrap_or_default().iter();
-    let mut end = ends.next().copied().unwrap_or(u32::MAX);
-    for (part, codes) in keys.codes.chunks(SLOTS_PER_PAUSE).enumerate() {
-        for (&code, attribute) in codes.iter().zip(part * SLOTS_PER_PAUSE..) {
-            while end as usize <= attribute {
-                owner += 1;
-                end = ends.next().copied().unwrap_or(u32::MAX);
+    let is_kept = |code: u32| left_out.get(code as usize) == Some(&false);
+    if let Some(owners) = only {
+        let (starts, mut rows) = (keys.owners.starts(), Rows::new(table, left_out.len()));
+        for &owner in owners.iter().filter(|owner| extent.owners.contains(owner)) {
+            let number = (owner - extent.owners.start) as usize;
+            let own = starts[number] as usize..starts[number + 1] as usize;
+            for attribute in own
+                .clone()
+                .filter(|attribute| is_kept(keys.codes[*attribute]))
+            {
+                let value = attributes.value(attribute, rows.elements());
+                rows.push(owner, keys.codes[attribute], value);
             }
-            if left_out.get(code as usize) != Some(&false) {
-                continue;
-            }
-            let value = attributes.value_among(&firsts, attribute, rows.elements());
-            rows.push(owner, code, value);
+            source.worked(own.len() * 4).await;
         }
-        source.worked(codes.len() * 4).await;
+        table = rows.finish();
+    } else {
+        // Owners, keys, kinds and bits of each; twice if some have to be left out or joined.
+        let bytes = keys.codes.len() * 17 + keys.slots * 17;
+        source.hold(attributes.leaves.key, bytes)?;
+        source.release(bytes);
+        let (kinds, bits) = attributes.all_values(source, &mut table.elements).await;
+        let mut owners = keys.owners_of((0..kinds.len() as u32).collect());
+        owners
+            .iter_mut()
+            .for_each(|owner| *owner += extent.owners.start);
+        source.worked(owners.len()).await;
+        if !left_out.contains(&true)
+            && !kinds.contains(&CellKind::Nil)
+            && !has_repeats(&owners, &keys.codes, left_out.len())
+        {
+            (table.owners, table.keys, table.kinds, table.bits) =
+                (owners, keys.codes.clone(), kinds, bits);
+        } else {
+            table.owners.reserve_exact(owners.len());
+            table.keys.reserve_exact(owners.len());
+            table.kinds.reserve_exact(owners.len());
+            table.bits.reserve_exact(owners.len());
+            let mut rows = Rows::new(table, left_out.len());
+            for (part, codes) in keys.codes.chunks(SLOTS_PER_PAUSE).enumerate() {
+                for (&code, row) in codes
+                    .iter()
+                    .zip(part * SLOTS_PER_PAUSE..)
+                    .filter(|(code, _)| is_kept(**code))
+                {
+                    rows.push(owners[row], code, (kinds[row], bits[row]));
+                }
+                source.worked(codes.len() * 4).await;
+            }
+            table = rows.finish();
+        }
     }
-    let mut table = rows.finish();
     table.key_strings = keys.names.clone();
     source.hold(attributes.leaves.key, table.memory_bytes())?;
     Ok(table)
+}
+
+/// Whether an owner has a key more than once. There are so many distinct keys.
+fn has_repeats(owners: &[u32], codes: &[u32], keys: usize) -> bool {
+    let mut last_owners = vec![u32::MAX; keys];
+    let mut attributes = owners.iter().zip(codes);
+    attributes.any(|(&owner, &code)| {
+        last_owners
+            .get_mut(code as usize)
+            .is_none_or(|last| std::mem::replace(last, owner) == owner)
+    })
 }

@@ -163,6 +163,7 @@ impl Values {
     ) -> AttributeTable {
         let (strings, elements) = self.pool.finish();
         let mut table = AttributeTable {
+            hidden: Vec::new(),
             level,
             owners: Vec::with_capacity(self.bits.len()),
             keys: Vec::new(),

@@ -6,6 +6,7 @@ mod domain;
 mod evaluate;
 mod general;
 mod numbers;
+mod pages;
 mod required;
 mod truth;
 
@@ -14,3 +15,4 @@ pub use condition::{Literal, Test};
 
 pub use evaluate::{Passing, passing, select};
 pub use general::{General, Rows, without_member};
+pub use pages::Outlines;

@@ -106,6 +106,15 @@ impl Numbers {
         (self.ints.0 <= value && value <= self.ints.1) != self.are_others
     }
 
+    /// Whether `has_int` is `outcome` for some integer from `min` to `max`.
+    pub fn has_outcome_between(&self, outcome: bool, min: i64, max: i64) -> bool {
+        let (first, last) = self.ints;
+        match outcome != self.are_others {
+            true => first.max(min) <= last.min(max),
+            false => first > last || min < first || last < max,
+        }
+    }
+
     /// The bits of the first integer, and how many more follow it, with the least one behind the greatest. None: there is none.
     pub fn of_ints(&self) -> Option<(u64, u64)> {
         let (first, last) = self.ints;

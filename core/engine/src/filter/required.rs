@@ -10,15 +10,18 @@ use crate::required::{Needle, Required};
 impl Filter {
     /// What spans must contain for one to pass, or for the filter to fail with an error.
     pub fn required(&self) -> Required {
-        // Terms run in order, those on events and links last. Only a term that runs before the first fallible one can prevent its error.
+        Required::all(self.guarding_terms().map(|term| term.required(true)))
+    }
+
+    /// Returns the terms that run before the first fallible one, and so can prevent its error. Terms on events and links run last.
+    pub(super) fn guarding_terms(&self) -> impl Iterator<Item = &Node> {
         let can_fail = self.can_fail();
         let terms = self.terms.iter().take_while(|term| !term.can_fail());
-        let terms = terms.filter(|term| !(can_fail && term.needs().members()));
-        Required::all(terms.map(|term| term.required(true)))
+        terms.filter(move |term| !(can_fail && term.needs().members()))
     }
 
     /// Whether some data makes it fail with an error.
-    pub(crate) fn can_fail(&self) -> bool {
+    pub fn can_fail(&self) -> bool {
         self.terms.iter().any(Node::can_fail)
     }
 }

@@ -192,6 +192,16 @@ impl Plan {
         !self.is_simple || self.needs.traces
     }
 
+    /// Whether the plan has only filters, so that a span's own cells decide if it matches.
+    pub fn is_simple(&self) -> bool {
+        self.is_simple
+    }
+
+    /// Whether a trace can match although none of its parts does, because a condition reads a value of the whole trace.
+    pub fn matches_by_traces(&self) -> bool {
+        self.matches_by_traces
+    }
+
     /// No span passes, whatever the data.
     pub fn is_never(&self) -> bool {
         !self.first.is_empty()

@@ -11,10 +11,7 @@ impl Plan {
     /// `has_parts`: `Scope::elsewhere` is set.
     pub fn required(&self, has_parts: bool) -> Required {
         if self.is_simple {
-            // One span passes all filters, in one part. Each filter only sees what the earlier ones have left.
-            let fallible = self.filters.iter().position(Filter::can_fail);
-            let count = fallible.map_or(self.filters.len(), |number| number + 1);
-            return Required::all(self.filters[..count].iter().map(Filter::required));
+            return Required::all(self.guarding_filters().iter().map(Filter::required));
         }
         if self.first.is_empty() {
             return Required::NOTHING;
@@ -34,6 +31,12 @@ impl Plan {
             true => Required::any(first.filter(|one| !is_implied(one)).map(Filter::required)),
             false => Required::NOTHING,
         }
+    }
+
+    /// Returns the filters of a simple plan up to the first fallible one. A span must pass each to match or to cause an error.
+    pub fn guarding_filters(&self) -> &[Filter] {
+        let fallible = self.filters.iter().position(Filter::can_fail);
+        &self.filters[..fallible.map_or(self.filters.len(), |number| number + 1)]
     }
 
     fn can_fail(&self) -> bool {

@@ -43,6 +43,8 @@ impl Need {
 pub struct ExemplarSearch {
     /// By leaf and slot.
     needs: Vec<Vec<Need>>,
+    /// The spans of all cells that were counted.
+    pub spans: u64,
 }
 
 impl ExemplarSearch {
@@ -53,6 +55,7 @@ impl ExemplarSearch {
         starts: &RangeInclusive<u64>,
         need: Need,
     ) {
+        self.spans = self.spans.saturating_add(need.spans);
         if need.spans == 0 || reservoir.slots.is_empty() {
             return;
         }
@@ -100,6 +103,10 @@ impl Partials {
     /// Takes the exemplars of spans that these have counted already.
     pub fn merge_exemplars(&mut self, other: Self) {
         for (leaf, other) in self.leaves.iter_mut().zip(other.leaves) {
+            if !other.comparison.is_empty() {
+                leaf.exemplars.merge(other.exemplars, Some);
+                continue;
+            }
             let mut numbers = vec![None; other.groups.all.len()];
             for chosen in other.exemplars.slots.iter().flatten() {
                 if let Some((key, _)) = other.groups.all.get(chosen.series as usize) {

@@ -11,6 +11,7 @@ use vivace_traceql::{
     BinaryOp, Element, Expr, Field, Intrinsic, MetricsFunction, SpansetExpr, Static,
 };
 
+use crate::exemplars::Reservoir;
 use crate::leaf::MetricsLeaf;
 use crate::plan::MetricsPlan;
 
@@ -101,6 +102,24 @@ impl MetricsPlan {
         };
         let mut splitting = borders.into_iter().filter(splits);
         splitting.all(|border| border.is_multiple_of(resolution))
+    }
+
+    /// Whether start times that are rounded up to this resolution give the same intervals, exemplar slots and sides of `compare`.
+    pub fn is_exact_with(&self, resolution: u64, starts: &RangeInclusive<u64>) -> bool {
+        let mut borders = Reservoir::new(&self.request, self.exemplars()).borders;
+        for leaf in self.leaves() {
+            if let MetricsFunction::Compare { start, end, .. } = *leaf.function() {
+                borders.extend([start, end].map(|border| border.max(0).cast_unsigned()));
+            }
+        }
+        // Rounding moves a time by less than the resolution, in either direction.
+        let starts =
+            starts.start().saturating_sub(resolution)..=starts.end().saturating_add(resolution);
+        borders.retain(|border| starts.contains(border));
+        self.is_aligned_with(resolution, &starts)
+            && borders
+                .iter()
+                .all(|border| border.is_multiple_of(resolution))
     }
 
     /// Whether exemplars are spread over slots that are shorter than an interval. They are found faster with finer cells.

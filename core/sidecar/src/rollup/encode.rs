@@ -3,7 +3,6 @@
 use vivace_pause::Pause;
 
 use super::cells::{CellTable, PENDING};
-use super::lanes::Packer;
 use super::limits::{
     BASE_BYTES, BYTES_PER_TEN_SPANS, CELLS, COARSER_FINE_TIER_RATIO, COARSER_TIER_RATIO,
     FINE_BYTES_PER_TEN_SPANS, FINE_CELLS, PAGE_CELLS, PAUSE_EVERY, SERIES,
@@ -11,6 +10,7 @@ use super::limits::{
 use super::page::{Merged, PageWriter, Stream};
 use super::summary;
 use super::table::Table;
+use crate::lanes::Packer;
 
 /// A sort key has the interval, the series and the number of a cell.
 const CELL_BITS: u32 = 19;

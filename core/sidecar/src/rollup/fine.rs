@@ -8,8 +8,8 @@
 
 use vivace_query_metrics::fine_bucket;
 
-use super::lanes::{MALFORMED, put, put_signed, take_counts, take_up_to, unzigzag};
 use super::page::Merged;
+use crate::lanes::{MALFORMED, put, put_signed, take_counts, take_up_to, unzigzag};
 use crate::section::Damaged;
 
 pub(super) const BUCKETS: usize = 63 * PER_OCTAVE + 1;

@@ -28,8 +28,5 @@ pub(super) const PAGE_CELLS: usize = 8192;
 pub(super) const COARSER_TIER_RATIO: usize = 4;
 pub(super) const COARSER_FINE_TIER_RATIO: usize = 3;
 
-/// Decompressed size of one lane, and of the summary.
-pub(super) const LANE_BYTES: usize = 8 << 20;
-
 /// Spans or cells between two pauses.
 pub(super) const PAUSE_EVERY: usize = 8192;

@@ -14,7 +14,6 @@ mod cells;
 mod chunk;
 mod encode;
 mod fine;
-mod lanes;
 mod limits;
 mod page;
 mod series;

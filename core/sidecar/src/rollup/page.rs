@@ -1,4 +1,4 @@
-//! The encoding of pages. Cells are sorted by interval and series. Each stream is three [lanes](super::lanes):
+//! The encoding of pages. Cells are sorted by interval and series. Each stream is three [lanes](crate::lanes):
 //!
 //! | stream | lanes |
 //! |---|---|
@@ -14,11 +14,11 @@ use vivace_query_metrics::RollupCell;
 
 use super::cells::{Cell, NO_ROW};
 use super::fine;
-use super::lanes::{
-    MALFORMED, Packer, Unpacker, put, put_signed, take, take_counts, take_up_to, unzigzag,
-};
 use super::limits::{PAGE_CELLS, SERIES};
 use super::summary::{Summary, Tier};
+use crate::lanes::{
+    MALFORMED, Packer, Unpacker, put, put_signed, take, take_counts, take_up_to, unzigzag,
+};
 use crate::section::Damaged;
 
 const BUCKETS: usize = 64;

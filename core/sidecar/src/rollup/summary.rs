@@ -7,11 +7,11 @@ use bytes::Bytes;
 use super::NANOS_PER_SECOND;
 use super::chunk::{SeriesChunk, SeriesColumns};
 use super::encode::EncodedTier;
-use super::lanes::{MALFORMED, Packer, Unpacker, put, take, take_bytes, take_up_to};
 use super::limits::{FINE_CELLS, PAGE_CELLS, RESOLUTIONS, SERIES};
 use super::page::Stream;
 use super::series::{Dimensions, Series};
 use super::table::Table;
+use crate::lanes::{MALFORMED, Packer, Unpacker, put, take, take_bytes, take_up_to};
 use crate::limits::SECTION_BYTES;
 use crate::section::{Damaged, Decode};
 

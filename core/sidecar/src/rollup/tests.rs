@@ -9,11 +9,11 @@ use vivace_pause::never;
 
 use super::cells::NO_ROW;
 use super::encode::encode;
-use super::lanes::{Packer, Unpacker};
 use super::limits::{BASE_BYTES, FINE_BYTES_PER_TEN_SPANS};
 use super::series::Series;
 use super::table::Table;
 use super::{Dimensions, NANOS_PER_SECOND as SECOND, PageCells, Stream, Summary, Tier};
+use crate::lanes::{Packer, Unpacker};
 use crate::section::{Damaged, Decode as _};
 
 const START: u64 = 1_790_002_800 * SECOND;

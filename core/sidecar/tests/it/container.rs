@@ -189,6 +189,7 @@ fn a_failed_build_writes_no_directory_and_all_memory_is_given_back() {
             &block.meta,
             &block.data,
             &mut objects,
+            Default::default(),
             budget.clone(),
             pause,
         ));

@@ -35,7 +35,14 @@ fn format_1() {
 fn write_fixture() {
     let (block, mut objects) = (Block::of_tempo("vParquet5"), Vec::new());
     let (room, pause) = (Rc::new(OwnLimit), never);
-    let built = vivace_sidecar::build(&block.meta, &block.data, &mut objects, room, pause);
+    let built = vivace_sidecar::build(
+        &block.meta,
+        &block.data,
+        &mut objects,
+        crate::projection::ALL_COLUMNS,
+        room,
+        pause,
+    );
     now(built).unwrap();
     std::fs::create_dir_all(path("new", 0).parent().unwrap()).unwrap();
     for (number, bytes) in objects {

@@ -78,28 +78,31 @@ pub fn decode_job(message: &Bytes) -> Result<(QueryJob, Source), WireError> {
 
 /// Takes some microseconds for each group or trace, and so does reading: large ones belong beside the shard (`shards::side`).
 pub fn encode_partial(partial: &Partial) -> Result<Bytes, WireError> {
-    encode(&PartialForm::from(partial))
+    let sources = partial::encode_sources(&partial.cost.sources);
+    encode_with(&sources, &PartialForm::from(partial), &[])
 }
 
 /// `plan` is that of the query, if it is one for metrics.
 pub fn decode_partial(message: &Bytes, plan: Option<&MetricsPlan>) -> Result<Partial, WireError> {
     let form: &ArchivedPartialForm = form_of(message)?;
-    Ok(form.read(plan)?)
+    let mut partial = form.read(plan)?;
+    partial.cost.sources = partial::decode_sources(&message[1..]);
+    Ok(partial)
 }
 
 fn encode<F>(form: &F) -> Result<Bytes, WireError>
 where
     F: for<'a> Serialize<HighSerializer<Vec<u8>, ArenaHandle<'a>, Failure>>,
 {
-    encode_with(form, &[])
+    encode_with(&[], form, &[])
 }
 
-/// With some bytes behind the form.
-fn encode_with<F>(form: &F, end: &[u8]) -> Result<Bytes, WireError>
+/// With some bytes before and behind the form.
+fn encode_with<F>(start: &[u8], form: &F, end: &[u8]) -> Result<Bytes, WireError>
 where
     F: for<'a> Serialize<HighSerializer<Vec<u8>, ArenaHandle<'a>, Failure>>,
 {
-    let bytes = rkyv::api::high::to_bytes_in(form, vec![VERSION]);
+    let bytes = rkyv::api::high::to_bytes_in(form, [&[VERSION], start].concat());
     let mut bytes: Vec<u8> = bytes.map_err(|Failure| WireError::Damaged {
         why: "serialization failed",
     })?;

@@ -17,6 +17,7 @@ use vivace_traceql::Static;
 use vivace_traceql::wire::{Damage, ValueForm};
 
 use super::job::level;
+use crate::internal::Sources;
 use crate::internal::{Cost, JobOutput, Partial, Splits};
 
 #[derive(Archive, Serialize)]
@@ -116,6 +117,34 @@ impl From<&Partial> for PartialForm {
     }
 }
 
+/// Marks the [`Sources`] between the version and the form. A form is read from its end, so releases up to 0.3 never look there.
+const SOURCES: [u8; 8] = *b"\xffsources";
+
+/// Returns the bytes that precede the form.
+pub(super) fn encode_sources(sources: &Sources) -> Vec<u8> {
+    if *sources == Sources::default() {
+        return Vec::new();
+    }
+    let numbers = [
+        sources.rollup_spans,
+        sources.projection_spans,
+        sources.scan_reasons,
+    ]
+    .map(u64::to_le_bytes);
+    [&SOURCES, numbers.as_flattened()].concat()
+}
+
+pub(super) fn decode_sources(after_version: &[u8]) -> Sources {
+    match *after_version.as_chunks().0 {
+        [SOURCES, rollup, projection, reasons, ..] => Sources {
+            rollup_spans: u64::from_le_bytes(rollup),
+            projection_spans: u64::from_le_bytes(projection),
+            scan_reasons: u64::from_le_bytes(reasons),
+        },
+        _ => Sources::default(),
+    }
+}
+
 /// Texts by the words that they come with; equal words stand together.
 fn by_word<'t>(
     texts: impl Iterator<Item = (&'static str, &'t Box<str>)>,
@@ -184,6 +213,7 @@ impl ArchivedPartialForm {
                 inspected_spans: self.inspected_spans.to_native(),
                 reads: self.reads.to_native(),
                 read_bytes: self.read_bytes.to_native(),
+                sources: Sources::default(),
             },
         })
     }

@@ -90,14 +90,14 @@ struct PageForm {
 pub fn encode_request(request: &Request) -> Result<Bytes, WireError> {
     match request {
         Request::Run { job, source } => {
-            encode_with(&(JobForm::new(job)?, SourceForm::from(source)), &[RUN])
+            encode_with(&[], &(JobForm::new(job)?, SourceForm::from(source)), &[RUN])
         }
         Request::RunLive { job, live } => {
             let form = RunLiveForm {
                 job: JobForm::new(job)?,
                 live: LiveForm::from(live),
             };
-            encode_with(&form, &[RUN_LIVE])
+            encode_with(&[], &form, &[RUN_LIVE])
         }
         Request::Find { caller, lookup } => {
             let form = FindForm {
@@ -108,13 +108,17 @@ pub fn encode_request(request: &Request) -> Result<Bytes, WireError> {
                 start_seconds: lookup.start_seconds,
                 end_seconds: lookup.end_seconds,
             };
-            encode_with(&form, &[FIND])
+            encode_with(&[], &form, &[FIND])
         }
         Request::FindLive {
             caller,
             live,
             trace,
-        } => encode_with(&TracesForm::new(caller, live, &[*trace])?, &[FIND_LIVE]),
+        } => encode_with(
+            &[],
+            &TracesForm::new(caller, live, &[*trace])?,
+            &[FIND_LIVE],
+        ),
         Request::FindLivePage {
             caller,
             live,
@@ -127,25 +131,26 @@ pub fn encode_request(request: &Request) -> Result<Bytes, WireError> {
                 trace: trace.0,
                 from: *from,
             };
-            encode_with(&form, &[FIND_LIVE_PAGE])
+            encode_with(&[], &form, &[FIND_LIVE_PAGE])
         }
         Request::ListLive { caller, live } => {
-            encode_with(&TracesForm::new(caller, live, &[])?, &[LIST_LIVE])
+            encode_with(&[], &TracesForm::new(caller, live, &[])?, &[LIST_LIVE])
         }
         Request::GatherLive {
             caller,
             live,
             traces,
-        } => encode_with(&TracesForm::new(caller, live, traces)?, &[GATHER_LIVE]),
+        } => encode_with(&[], &TracesForm::new(caller, live, traces)?, &[GATHER_LIVE]),
         Request::WithHidden { digest, request } => encode_with(
+            &[],
             &(digest.to_be_bytes(), encode_request(request)?),
             &[WITH_HIDDEN],
         ),
         Request::KeepHidden { tenant, traces } => {
             let traces = Vec::from_iter(traces.iter().map(|id| id.0));
-            encode_with(&(tenant.to_string(), traces), &[KEEP_HIDDEN])
+            encode_with(&[], &(tenant.to_string(), traces), &[KEEP_HIDDEN])
         }
-        Request::Level => encode_with(&(), &[LEVEL]),
+        Request::Level => encode_with(&[], &(), &[LEVEL]),
         Request::RunLiveTraces { job, live, traces } => {
             let traces = match traces {
                 LiveTraces::EndingIn(offsets) => {
@@ -156,9 +161,10 @@ pub fn encode_request(request: &Request) -> Result<Bytes, WireError> {
                 }
             };
             let form = (JobForm::new(job)?, LiveForm::from(live), traces);
-            encode_with(&form, &[RUN_LIVE_TRACES])
+            encode_with(&[], &form, &[RUN_LIVE_TRACES])
         }
         Request::ListLivePage { caller, live, from } => encode_with(
+            &[],
             &(TracesForm::new(caller, live, &[])?, from.0),
             &[LIST_LIVE_PAGE],
         ),
@@ -169,7 +175,7 @@ pub fn encode_request(request: &Request) -> Result<Bytes, WireError> {
             max_bytes,
         } => {
             let form = (TracesForm::new(caller, live, traces)?, *max_bytes);
-            encode_with(&form, &[GATHER_LIVE_PAGE])
+            encode_with(&[], &form, &[GATHER_LIVE_PAGE])
         }
     }
 }

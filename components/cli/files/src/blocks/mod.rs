@@ -7,6 +7,7 @@ mod folder;
 mod inspect;
 mod list;
 mod parquet;
+mod projection;
 mod run;
 mod sidecar;
 mod source;

@@ -97,13 +97,13 @@ impl Sidecar {
     }
 }
 
-/// What is wrong with a section, if anything.
-pub(crate) fn check_section(
+/// Returns a section, or what is wrong with it.
+pub(crate) fn read_section(
     source: &dyn ObjectSource,
     place: &BlockLocation,
     directory: &Directory,
     entry: &Entry,
-) -> Result<Option<String>, ObjectSourceError> {
+) -> Result<Result<::bytes::Bytes, String>, ObjectSourceError> {
     let (key, whole) = (
         place.key(BlockObject::Sidecar(entry.object)),
         0..entry.length,
@@ -112,12 +112,11 @@ pub(crate) fn check_section(
     let section = match entry.object {
         0 => Directory::section(entry, directory.inline()),
         _ => match source.size(&key)? {
-            None => return Ok(Some(format!("{key}: missing"))),
+            None => return Ok(Err(format!("{key}: missing"))),
             Some(size) if size < range.end || range.is_empty() => entry.verified(&whole, &[]),
             Some(_) => entry.verified(&whole, &source.read_range(&key, range)?),
         },
     };
     let (kind, index) = (entry.id.kind.name(), entry.id.index);
-    let damaged = section.err();
-    Ok(damaged.map(|damaged| format!("{key}, {kind} section {index}: {damaged}")))
+    Ok(section.map_err(|damaged| format!("{key}, {kind} section {index}: {damaged}")))
 }

@@ -40,7 +40,7 @@ fn a_million_spans_are_sized_as_in_the_manual() {
     );
     assert_eq!(
         plan["bucket_bytes"].as_u64().unwrap() / 1_000_000_000_000,
-        103
+        134
     );
     let live =
         ["replicas", "cpus", "memory_gib", "disk_gib"].map(|key| of(&plan, "live-store", key));

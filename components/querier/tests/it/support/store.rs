@@ -23,6 +23,7 @@ use vivace_model::Partitions;
 use vivace_pause::never;
 use vivace_protocol::otlp::{ScanOptions, Scanner};
 use vivace_querier::{BlockSource, ObjectPart, ObjectReadError};
+use vivace_sidecar::projection::{ProjectionBuilder, ProjectionOptions};
 use vivace_sidecar::rollup::RollupBuilder;
 use vivace_sidecar::{build, build_with};
 
@@ -54,6 +55,7 @@ impl Ranges for Data {
 pub enum Sections {
     All,
     Rollup,
+    Projection(ProjectionOptions),
 }
 
 #[derive(Clone, Default)]
@@ -85,7 +87,20 @@ impl Store {
         let (mut sidecar, room) = (Vec::<(u32, Bytes)>::new(), Rc::new(OwnLimit));
         let meta = &built.meta;
         match sections {
-            Sections::All => build(meta, &data, &mut sidecar, room, never).await?,
+            Sections::All => {
+                build(meta, &data, &mut sidecar, Default::default(), room, never).await?
+            }
+            Sections::Projection(options) => {
+                build_with(
+                    ProjectionBuilder::new(options),
+                    meta,
+                    &data,
+                    &mut sidecar,
+                    room,
+                    never,
+                )
+                .await?
+            }
             Sections::Rollup => {
                 let builder = RollupBuilder::default();
                 build_with(builder, meta, &data, &mut sidecar, room, never).await?

@@ -236,7 +236,7 @@ fn pipeline() -> String {
     }
 }
 
-fn metrics() -> String {
+pub fn metrics() -> String {
     let function = pick(&[
         "rate()",
         "count_over_time()",

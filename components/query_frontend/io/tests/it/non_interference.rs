@@ -16,6 +16,7 @@ use vivace_testkit::{for_each_seed, has_other_seeds, seeds};
 
 use crate::draw::{self, Condition, chance, pick};
 use crate::server::{Answer, Server, SpanLocation, Store, restricted, simulate};
+use crate::sidecar_faults::Fault;
 use crate::spans::{SECOND, Span};
 use crate::strategies::{ID_SHAPES, Taken, low_limits};
 use crate::trace_index::{add_indexes, any_state};
@@ -64,6 +65,11 @@ pub async fn fill(store: &mut Store, spans: &[Span], policy: &[Vec<Condition>]) 
     }
     for (place, mut spans) in places {
         let like = store.add("all", place, &spans, None).await;
+        if let Some(meta) = like.as_ref().filter(|_| chance(4)) {
+            Fault::random()
+                .apply(store, meta, &draw::spans(5, spans[0].start / SECOND))
+                .await;
+        }
         let holds = |span: &Span, all: &[Condition]| all.iter().all(|one| one.1(&span.resource));
         spans.retain(|span| policy.iter().any(|selector| holds(span, selector)));
         store.add("visible", place, &spans, like).await;

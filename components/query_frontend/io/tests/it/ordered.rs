@@ -236,9 +236,10 @@ fn the_newest_traces_cost_their_own_pages() {
             assert!(spans <= pages(3), "{spans} spans");
         }
         // A filter is evaluated once, for all time ranges.
-        assert!(ask(QUERIES[2], first + 3000, 2).await >= TRACES * 4);
+        let evaluated = ask(QUERIES[2], first + 3000, 2).await;
         let spans = ask(QUERIES[2], first + 2000, 2).await;
         assert!(spans <= pages(2), "{spans} spans");
+        assert!(spans < evaluated, "{spans} spans after {evaluated}");
         // Enough traces to need most pages, and some that are cut.
         ask(QUERIES[0], first + 3000, 400).await;
         Ok(())

@@ -132,7 +132,19 @@ pub async fn block_of(
 
 pub async fn sidecar_of(meta: &BlockMeta, data: Bytes) -> Vec<(u32, Bytes)> {
     let (data, mut objects, pause) = (Data(data), Vec::new(), never);
-    let built = vivace_sidecar::build(meta, &data, &mut objects, Rc::new(OwnLimit), pause);
+    // One segment, or one for each row group; with all columns, or without some.
+    let projection = vivace_sidecar::projection::ProjectionOptions {
+        memory_bytes: [1 << 26, 1][meta.size as usize % 2],
+        min_budget_bytes: [1 << 20, 1 << 20, 3000][meta.size as usize % 3],
+    };
+    let built = vivace_sidecar::build(
+        meta,
+        &data,
+        &mut objects,
+        projection,
+        Rc::new(OwnLimit),
+        pause,
+    );
     built.await.unwrap();
     objects
 }

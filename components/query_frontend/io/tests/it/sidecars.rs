@@ -24,7 +24,7 @@ use crate::spans::{SECOND, Span};
 
 const SEEDS: u64 = 20;
 const REQUESTS_PER_SEED: u64 = 20;
-const KINDS: [Kind; 3] = [Kind::TAGS, Kind::VALUES, Kind::ROLLUP];
+const KINDS: [Kind; 4] = [Kind::TAGS, Kind::VALUES, Kind::ROLLUP, Kind::PROJECTION];
 
 /// Has no sidecars.
 const REFERENCE: &str = "reference";
@@ -75,6 +75,10 @@ fn request_for(kind: Kind, first: u64) -> String {
                 "span.absent = `x`",
             ]);
             format!("/api/search?q={{ {condition} }}&limit=5000&spss=100&{range}")
+        }
+        Kind::PROJECTION => {
+            let (query, step) = (draw::metrics(), pick(&["28s", "337s", "7500ms"]));
+            format!("/api/metrics/query_range?q={query}&step={step}&exemplars=3&{range}")
         }
         _ => {
             let filter = pick(&["true", "status = error", "resource.service.name = `pay`"]);

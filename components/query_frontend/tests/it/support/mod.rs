@@ -190,6 +190,7 @@ impl Script {
                             inspected_spans: 7,
                             reads: 1,
                             read_bytes: 50,
+                            ..Cost::default()
                         };
                         Ok((make(step).await, cost))
                     }

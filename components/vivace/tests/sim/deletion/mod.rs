@@ -114,6 +114,10 @@ fn a_trace_that_was_not_deleted_is_found() -> Result {
         "{places:?}"
     );
     assert!(is_in(&places, keys::DATA, Medium::LiveBlock), "{places:?}");
+    assert!(
+        is_in(&places, "projection section", Medium::LiveBlock),
+        "{places:?}"
+    );
     objects.retain(|key, _| !key.ends_with(keys::META));
     let places = scan_bucket(&objects, &[id])?;
     assert!(is_in(&places, keys::DATA, Medium::Orphan), "{places:?}");

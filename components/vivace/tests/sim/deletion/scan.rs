@@ -12,6 +12,7 @@ use vivace_block::keys::{self, BlockObject};
 use vivace_block_reader::{OpenBlock, ReadError};
 use vivace_pause::never;
 use vivace_shards::disk::sim::SimDisk;
+use vivace_sidecar::Directory;
 
 use crate::common::Result;
 
@@ -134,6 +135,29 @@ pub fn scan_bucket(objects: &BTreeMap<String, Bytes>, wanted: &[[u8; 16]]) -> Re
             read.now_or_never().ok_or("reading from memory waits")??;
         }
         places.push(place);
+        if let (BlockObject::Sidecar(0), Some((_, json))) = (object, meta)
+            && let Ok(Some(directory)) = Directory::parse(bytes, &BlockMeta::from_json(json)?)
+        {
+            // In an object, checksums interrupt the compressed parts of a section.
+            for entry in directory.entries() {
+                let stored = match entry.object {
+                    0 => Some(directory.inline()),
+                    number => objects.get(&keys::block_object(
+                        tenant,
+                        block,
+                        BlockObject::Sidecar(number),
+                    )),
+                };
+                if let Some(Ok(section)) = stored.map(|stored| Directory::section(entry, stored)) {
+                    places.push(Place::of(
+                        format!("{key}, {} section", entry.id.kind.name()),
+                        medium,
+                        &section,
+                        wanted,
+                    ));
+                }
+            }
+        }
     }
     Ok(places)
 }

@@ -4,6 +4,7 @@ mod narrow;
 mod parents;
 mod picked;
 mod plan;
+mod tables;
 mod texts;
 
 use std::collections::{HashMap, HashSet};
@@ -31,7 +32,6 @@ use super::places::{AttributeLeaves, Extent, LEVELS, level_index, scope_of};
 use super::room::{OwnLimit, Room};
 use super::source::Source;
 use super::stats::Stats;
-use super::table;
 use crate::bitmap::Bitmap;
 use crate::cells::Cells;
 use crate::chunk::{Chunk, RangeOf, ServiceStats};
@@ -59,7 +59,8 @@ pub struct GroupChunk<'r> {
     trace_ids: Option<Arc<[TraceId]>>,
     stats: Option<Arc<Stats>>,
     attributes: Vec<LevelAttributes>,
-    tables: [Option<Arc<AttributeTable>>; LEVELS.len()],
+    /// With whether each has only some owners.
+    tables: [Option<(Arc<AttributeTable>, bool)>; LEVELS.len()],
     /// Decoded parts that other queries have left.
     parts: Box<dyn SharedParts>,
 }
@@ -120,6 +121,10 @@ impl<'r> GroupChunk<'r> {
         let leaves = leaves.filter(|_| format != Format::VParquet3);
         let leaves = leaves.ok_or_else(|| source.version3())?;
         let mut chunk = Self {
+            attributes: leaves
+                .into_iter()
+                .map(|leaves| LevelAttributes::new(leaves, &source))
+                .collect(),
             source,
             layout: Arc::default(),
             columns: HashMap::new(),
@@ -129,7 +134,6 @@ impl<'r> GroupChunk<'r> {
             links: None,
             trace_ids: None,
             stats: None,
-            attributes: leaves.into_iter().map(LevelAttributes::new).collect(),
             tables: [const { None }; LEVELS.len()],
             parts,
         };
@@ -529,55 +533,16 @@ impl Chunk for GroupChunk<'_> {
     }
 
     async fn load_table(&mut self, level: Level, keep: Option<&Bitmap>) -> Result<(), LoadError> {
-        let Some(at) = level_index(level) else {
-            return Ok(());
-        };
-        if self.tables.get(at).is_some_and(Option::is_some) {
-            return Ok(());
-        }
-        self.load_members(level).await?;
-        let leaves = self.attributes[at].leaves;
-        if let Some(Shared::Table(table)) = self.take(&PartName::Table(level)) {
-            self.source.share(leaves.key, table.memory_bytes())?;
-            self.tables[at] = Some(table);
-            return Ok(());
-        }
-        let (traces, mark) = (self.widened(self.traces(keep)), self.source.mark());
-        // Keys that are decoded for more traces are used, so the values beside them are needed too.
-        let traces = self.attributes[at].covering(traces);
-        let rows = self.rows(&traces);
-        self.source
-            .look_at(&leaves.all().map(|leaf| (leaf, rows.clone())));
-        self.source
-            .fetch(&self.attributes[at].missing(&traces), rows)
-            .await?;
-        let extent = self.extent(level, &traces);
-        let block = self.source.block.clone();
-        let scope = scope_of(level).into_iter();
-        let named: Vec<&str> = scope
-            .flat_map(|scope| block.named_attributes(scope))
-            .map(|(name, _)| name)
-            .collect();
-        let is_named = |key: &[u8]| named.iter().any(|name| name.as_bytes() == key);
-        let table = Arc::new(
-            table::load(
-                &mut self.source,
-                &mut self.attributes[at],
-                &extent,
-                is_named,
-            )
-            .await?,
-        );
-        self.source.settle();
-        if traces == (0..self.layout.shape.traces()) {
-            self.share(PartName::Table(level), Shared::Table(table.clone()), mark);
-        }
-        self.tables[at] = Some(table);
-        Ok(())
+        self.load_attributes(level, keep, None).await
+    }
+
+    async fn load_selected_table(&mut self, level: Level, spans: &Bitmap) -> Result<(), LoadError> {
+        let only = self.few_owners(level, spans);
+        self.load_attributes(level, None, only).await
     }
 
     fn table(&self, level: Level) -> Option<&AttributeTable> {
-        self.tables.get(level_index(level)?)?.as_deref()
+        Some(&self.tables.get(level_index(level)?)?.as_ref()?.0)
     }
 
     async fn keys(&mut self, level: Level) -> Result<Vec<Box<str>>, LoadError> {

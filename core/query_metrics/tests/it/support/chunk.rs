@@ -182,6 +182,7 @@ impl TestChunk {
         // Sparse cells leave nothing out here: attributes have values.
         assert_eq!(keys.bits.len(), owners.len());
         AttributeTable {
+            hidden: Vec::new(),
             level,
             keys: keys.bits.iter().map(|&bits| bits as u32).collect(),
             owners,

@@ -236,6 +236,7 @@ pub fn partials(batch: &SpanBatch) -> Vec<(&'static str, Option<&'static str>, P
             inspected_spans: 2,
             reads: 3,
             read_bytes: 4,
+            ..Cost::default()
         },
     };
     let metrics = |query| partial(JobOutput::Metrics(counted(&plan_of(query), batch)));

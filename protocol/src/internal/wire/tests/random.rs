@@ -190,10 +190,11 @@ proptest! {
             met: MatchedFilters::of_bits(met),
         });
         let [inspected_bytes, inspected_spans, reads, read_bytes] = numbers;
+        let sources = crate::internal::Sources { rollup_spans: reads, projection_spans: read_bytes, scan_reasons: inspected_bytes };
         let mut partial = Partial {
             found: JobOutput::Traces(traces),
             apart: parts.collect(),
-            cost: Cost { inspected_bytes, inspected_spans, reads, read_bytes },
+            cost: Cost { inspected_bytes, inspected_spans, reads, read_bytes, sources },
         };
         let sent = |partial: &Partial| {
             decode_partial(&encode_partial(partial).unwrap(), None).unwrap()

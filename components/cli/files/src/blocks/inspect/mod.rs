@@ -17,6 +17,7 @@ use crate::blocks::parquet::{
     Bounds, Chunk, DataFile, FileLeaf, Header, Logical, RowGroup, codec_name, encoding_name,
     physical,
 };
+use crate::blocks::projection::Projection;
 use crate::blocks::sidecar::Sidecar;
 use crate::blocks::source::ObjectSource;
 use crate::blocks::verify::{Order, widen};
@@ -79,6 +80,7 @@ pub(crate) struct Facts {
     /// Its entries, or what is wrong with it; none: there is none.
     index: Option<Result<usize, String>>,
     sidecar: Sidecar,
+    projection: Option<Projection>,
 }
 
 /// Reads footers and indexes; of pages only the headers of dictionaries, and those only if asked for.
@@ -112,6 +114,7 @@ pub(crate) fn inspect(
         last_id: last_ids.get(number).copied(),
     };
     let row_groups = file.footer.row_groups.iter().enumerate().map(group);
+    let sidecar = Sidecar::read(source, place, &meta)?;
     Ok(Facts {
         size,
         footer_size: file.footer_size,
@@ -120,7 +123,11 @@ pub(crate) fn inspect(
         row_groups: row_groups.collect(),
         blooms: read_blooms(source, place, &meta)?,
         index: index.map(|index| index.map(|index| index.last_ids().len())),
-        sidecar: Sidecar::read(source, place, &meta)?,
+        projection: match &sidecar {
+            Sidecar::Found(directory) => Projection::read(source, place, directory, 1)?,
+            _ => None,
+        },
+        sidecar,
         place: place.clone(),
         meta,
         compacted,

@@ -44,7 +44,10 @@ impl Facts {
             Some(Ok(entries)) => writeln!(out, "\nINDEX  {entries} entries"),
             Some(Err(error)) => writeln!(out, "\nINDEX  {error}"),
         }?;
-        self.sidecar.print(self.size, out)
+        self.sidecar.print(self.size, out)?;
+        self.projection
+            .iter()
+            .try_for_each(|projection| projection.print(out))
     }
 
     fn print_meta(&self, out: &mut dyn Write) -> io::Result<()> {
@@ -265,6 +268,7 @@ impl Facts {
             "blooms": blooms.collect::<Vec<_>>(),
             "index": index,
             "sidecar": self.sidecar.json(),
+            "projection": self.projection.as_ref().map(|projection| projection.json()),
         });
         writeln!(out, "{all:#}")
     }

@@ -10,7 +10,8 @@ use vivace_model::TraceId;
 use super::report::{Check, Report};
 use crate::blocks::block::BlockLocation;
 use crate::blocks::parquet::Footer;
-use crate::blocks::sidecar::{Sidecar, check_section};
+use crate::blocks::projection::Projection;
+use crate::blocks::sidecar::{Sidecar, read_section};
 use crate::blocks::source::{ObjectSource, ObjectSourceError};
 use crate::limits::MAX_BLOOM_SHARDS;
 
@@ -209,9 +210,13 @@ pub(super) fn check_sidecar(
             });
             for entry in directory.entries() {
                 report.look(Check::Sidecar);
-                if let Some(problem) = check_section(source, place, &directory, entry)? {
+                if let Err(problem) = read_section(source, place, &directory, entry)? {
                     report.fail(Check::Sidecar, || problem);
                 }
+            }
+            let projection = Projection::read(source, place, &directory, usize::MAX)?;
+            for problem in projection.unwrap_or_default().problems {
+                report.fail(Check::Sidecar, || problem);
             }
         }
     }

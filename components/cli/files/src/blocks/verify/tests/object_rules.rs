@@ -139,7 +139,14 @@ fn bloom_ids() {
 fn sidecars() {
     let (block, mut objects) = (written(Format::VParquet5), Vec::new());
     let room = std::rc::Rc::new(vivace_columns::OwnLimit);
-    let built = vivace_sidecar::build(&block.meta, &block.data, &mut objects, room, never);
+    let built = vivace_sidecar::build(
+        &block.meta,
+        &block.data,
+        &mut objects,
+        Default::default(),
+        room,
+        never,
+    );
     block_on(built).unwrap();
     let with = |change: fn(&mut Vec<u8>)| {
         let mut bucket = block.bucket();
@@ -159,6 +166,10 @@ fn sidecars() {
     };
     let (failed, text) = with(|_| ());
     assert!(failed.is_empty() && text.contains("tags"), "{text}");
+    assert!(
+        text.contains("PROJECTION  segments: 1") && text.contains("(start, trace"),
+        "{text}"
+    );
     let (failed, text) = with(|bytes| bytes[10] ^= 1);
     assert_eq!(failed, [Check::Sidecar]);
     assert_eq!(text.trim(), "directory checksum mismatch");

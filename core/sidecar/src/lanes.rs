@@ -3,13 +3,13 @@
 use zstd::bulk::{Compressor, Decompressor};
 use zstd::zstd_safe::CParameter;
 
-use super::limits::LANE_BYTES;
+use crate::limits::LANE_BYTES;
 use crate::section::Damaged;
 
-pub(super) const MALFORMED: Damaged = Damaged("rollup is malformed");
+pub(crate) const MALFORMED: Damaged = Damaged("section is malformed");
 
 #[inline]
-pub(super) fn put(lane: &mut Vec<u8>, mut number: u64) {
+pub(crate) fn put(lane: &mut Vec<u8>, mut number: u64) {
     while number >= 0x80 {
         lane.push(number as u8 | 0x80);
         number >>= 7;
@@ -18,18 +18,18 @@ pub(super) fn put(lane: &mut Vec<u8>, mut number: u64) {
 }
 
 #[inline]
-pub(super) fn put_signed(lane: &mut Vec<u8>, number: i64) {
+pub(crate) fn put_signed(lane: &mut Vec<u8>, number: i64) {
     put(lane, (number << 1 ^ number >> 63) as u64);
 }
 
 /// What `put_signed` was given.
 #[inline]
-pub(super) fn unzigzag(stored: usize) -> i64 {
+pub(crate) fn unzigzag(stored: usize) -> i64 {
     (stored >> 1) as i64 ^ -(stored as i64 & 1)
 }
 
 #[inline]
-pub(super) fn take(lane: &mut &[u8]) -> Result<u64, Damaged> {
+pub(crate) fn take(lane: &mut &[u8]) -> Result<u64, Damaged> {
     let (mut number, mut shift) = (0, 0);
     while let Some(&byte) = lane.split_off_first().filter(|_| shift < u64::BITS) {
         number |= u64::from(byte & 0x7f) << shift;
@@ -43,7 +43,7 @@ pub(super) fn take(lane: &mut &[u8]) -> Result<u64, Damaged> {
 
 /// A number that is at most `max`.
 #[inline]
-pub(super) fn take_up_to(lane: &mut &[u8], max: usize) -> Result<usize, Damaged> {
+pub(crate) fn take_up_to(lane: &mut &[u8], max: usize) -> Result<usize, Damaged> {
     match take(lane)? {
         number if number <= max as u64 => Ok(number as usize),
         _ => Err(MALFORMED),
@@ -52,7 +52,7 @@ pub(super) fn take_up_to(lane: &mut &[u8], max: usize) -> Result<usize, Damaged>
 
 /// Appends so many numbers of 32 bits, and returns their sum.
 #[inline]
-pub(super) fn take_counts(
+pub(crate) fn take_counts(
     lane: &mut &[u8],
     count: usize,
     out: &mut Vec<u32>,
@@ -74,12 +74,12 @@ pub(super) fn take_counts(
     Ok(sum)
 }
 
-pub(super) fn take_bytes<'b>(lane: &mut &'b [u8]) -> Result<&'b [u8], Damaged> {
+pub(crate) fn take_bytes<'b>(lane: &mut &'b [u8]) -> Result<&'b [u8], Damaged> {
     let length = take_up_to(lane, LANE_BYTES)?;
     lane.split_off(..length).ok_or(MALFORMED)
 }
 
-pub(super) struct Packer(Compressor<'static>);
+pub(crate) struct Packer(Compressor<'static>);
 
 impl Packer {
     pub fn new() -> Option<Self> {
@@ -101,7 +101,7 @@ impl Packer {
 }
 
 #[derive(Default)]
-pub(super) struct Unpacker(Option<Decompressor<'static>>);
+pub(crate) struct Unpacker(Option<Decompressor<'static>>);
 
 impl Unpacker {
     /// Replaces `lane` with the next one of `bytes`.

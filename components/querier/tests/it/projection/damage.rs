@@ -1,0 +1,95 @@
+//! Queries over projections with arbitrary contents and valid checksums. Their results may be wrong, but they end.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use fastrand::Rng;
+use vivace_block::Format;
+use vivace_block::keys::{BlockObject, block_object};
+use vivace_columns::{Chunk, OwnLimit};
+use vivace_pause::{Pause, never};
+use vivace_sidecar::projection::ProjectionOptions;
+use vivace_sidecar::{
+    ChunkAt, Directory, Failure, SectionBuilder, SectionId, Sections, build_with,
+};
+use vivace_testkit::{fuzz_iterations, fuzz_seed};
+
+use super::{Reader, draw, job};
+use crate::support::{TENANT, simulate};
+
+struct Given(Vec<(SectionId, Vec<u8>)>);
+
+impl SectionBuilder for Given {
+    async fn chunk(
+        &mut self,
+        _: &ChunkAt,
+        _: &mut dyn Chunk,
+        _: &mut Sections,
+        _: Pause,
+    ) -> Result<(), Failure> {
+        Ok(())
+    }
+
+    async fn finish(self, out: &mut Sections, _: Pause) {
+        self.0.iter().for_each(|(id, bytes)| out.push(*id, bytes));
+    }
+
+    fn memory_bytes(&self) -> usize {
+        0
+    }
+}
+
+#[test]
+fn no_contents_cause_a_panic() {
+    simulate(|| async {
+        let (random, mut noticed) = (&mut Rng::with_seed(fuzz_seed(5)), 0);
+        let options = ProjectionOptions {
+            min_budget_bytes: 0,
+            ..Default::default()
+        };
+        let mut store = draw::store((40, 0), Format::VParquet5, options, random).await?;
+        let meta = store.metas[0].clone();
+        let [data, sidecar] = [BlockObject::Data, BlockObject::Sidecar(0)]
+            .map(|object| block_object(TENANT, meta.block_id, object));
+        let directory = Directory::parse(&store.objects[&sidecar], &meta)?.unwrap();
+        let intact = directory.entries().iter().map(|entry| {
+            (
+                entry.id,
+                Directory::section(entry, directory.inline())
+                    .unwrap()
+                    .to_vec(),
+            )
+        });
+        for _ in 0..fuzz_iterations(600) {
+            let (mut sections, mut objects) = (Vec::from_iter(intact.clone()), Vec::new());
+            let bytes = &mut sections[draw::pick(random, &[0, 1, 1, 1, 2, 2, 2, 3])].1;
+            for _ in 0..random.u8(1..6) {
+                let at = random.usize(..bytes.len());
+                match random.u8(..8) {
+                    0 => drop(bytes.splice(at..at, vec![0xff; random.usize(1..10)])),
+                    1 => bytes[at] = random.u8(..),
+                    _ => bytes[at] ^= 1 << random.u8(..7),
+                }
+            }
+            build_with(
+                Given(sections),
+                &meta,
+                &store.objects[&data],
+                &mut objects,
+                Rc::new(OwnLimit),
+                never,
+            )
+            .await?;
+            store.objects.insert(sidecar.clone(), objects.remove(0).1);
+            let reader = Reader::new(store.clone());
+            for part in [(0, 1), (0, 1), (1, 2)] {
+                let (_, cost) = reader
+                    .run(&Arc::new(job(draw::question(random))), part)
+                    .await;
+                noticed += u32::from(cost.sources.scan_reasons().contains(&"unreadable"));
+            }
+        }
+        assert!(noticed > 0);
+        Ok(())
+    });
+}
