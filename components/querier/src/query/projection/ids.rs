@@ -136,6 +136,10 @@ impl ProjectionJob<'_> {
         if missing.is_empty() {
             return Ok(ids);
         }
+        // The failure of such a read would be blamed on the block.
+        if missing.iter().any(|(_, page)| page.bytes.end > meta.size) {
+            return Err(ScanReason::Unreadable.into());
+        }
         let data = querier.rows(&job.caller.tenant, meta);
         let ranges = missing.iter().map(|(_, page)| page.bytes.clone()).collect();
         let requests = Fetched::requests(ranges, data.request_bytes().min(PARTIAL_GAP_BYTES));
