@@ -60,6 +60,7 @@ impl Projection {
                     read_section(source, place, directory, entry)?.map(|bytes| (entry.id, bytes)),
                 );
             }
+            // The command line runs on no shard, so it may block.
             match block_on(verify(at, &|id: SectionId| sections.get(&id).cloned())) {
                 Ok(sizes) if at.number == 0 => columns = sizes,
                 Ok(_) => {}
