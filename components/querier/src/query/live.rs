@@ -11,7 +11,7 @@ use vivace_shards::mailbox::Reply;
 use vivace_shards::{Class, breathe, spawn};
 
 use super::plan::{Kind, QueryPlan};
-use super::prune::Lookups;
+use super::source::prune::Lookups;
 use super::walk::{VisitError, Visitor};
 use crate::lookup::Querier;
 use crate::runs::RunReader;

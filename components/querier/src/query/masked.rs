@@ -11,7 +11,7 @@ use vivace_protocol::internal::{Cost, Mask};
 use vivace_shards::breathe;
 use vivace_traceql::Intrinsic;
 
-use super::gather::Gathering;
+use super::split::gather::Gathering;
 use super::walk::{VisitError, Visitor};
 use crate::limits::FIRST_JOINED_TRACES;
 

@@ -9,11 +9,11 @@ use vivace_protocol::internal::ScanReason;
 use vivace_protocol::internal::{Mask, QueryJob, Question};
 use vivace_query_metrics::MetricsPlan;
 
-use super::causes::CausesPlan;
 use super::metrics::CountPlan;
-use super::projection::ProjectionPlan;
-use super::prune::Pruning;
+use super::metrics::causes::CausesPlan;
 use super::search::SearchPlan;
+use super::source::projection::ProjectionPlan;
+use super::source::prune::Pruning;
 use super::tags::TagsPlan;
 use crate::Error;
 

@@ -22,7 +22,7 @@ use vivace_boxed::boxed;
 use vivace_model::{Identity, TraceId};
 use vivace_protocol::internal::{Cost, Gaps};
 
-use super::ids::all_chunks;
+use super::split::ids::all_chunks;
 use super::times::has_inverted_times;
 use super::view::overlaps;
 use crate::Error;

@@ -10,13 +10,13 @@ use vivace_protocol::internal::{Cost, LiveTraces, QueryJob, Source};
 use vivace_shards::mailbox::Reply;
 use vivace_shards::{Class, spawn};
 
-use super::causes::Summarizing;
-use super::choice::BlockJob;
-use super::live_traces::LiveJoin;
 use super::masked::{Masked, Shortcut, reads_own_values};
 use super::metrics::Counting;
+use super::metrics::causes::Summarizing;
 use super::plan::{Kind, QueryPlan};
 use super::search::Search;
+use super::source::choice::BlockJob;
+use super::split::live_traces::LiveJoin;
 use super::tags::Tags;
 use super::view::TenantView;
 use super::walk::Visitor;

@@ -20,8 +20,8 @@ use vivace_model::{SpanBatch, TraceId};
 use vivace_protocol::internal::Cost;
 use vivace_shards::memory::{Charge, Kind, try_charge};
 
-use super::prune::{Candidates, row_groups_of};
 use super::room::ChunkRoom;
+use super::source::prune::{Candidates, row_groups_of};
 use crate::Error;
 use crate::cache::{BlockPages, ChunkParts};
 use crate::limits::{CHUNK_BYTES, UNSHARED_TRACE_SHARE};

@@ -13,9 +13,9 @@ use super::{Fallback, ProjectionJob};
 use crate::JobAnswer;
 use crate::limits::{ID_RUNS_PER_BLOCK, INDEXED_TRACES};
 use crate::query::Derived;
-use crate::query::choice::BlockJob;
-use crate::query::ids::all_chunks;
-use crate::query::prune::row_groups_of;
+use crate::query::source::choice::BlockJob;
+use crate::query::source::prune::row_groups_of;
+use crate::query::split::ids::all_chunks;
 use crate::query::walk::PARTIAL_GAP_BYTES;
 use crate::{Error, FoundMemory};
 

@@ -12,17 +12,17 @@ use vivace_model::TraceId;
 use vivace_protocol::internal::{Cost, IdRange, Source, TraceSet};
 use vivace_shards::breathe;
 
-use super::prune::row_groups_of;
-use super::room::chunk_spans;
 use crate::Error;
 use crate::limits::{ID_RUN_ROWS, ID_RUNS_PER_BLOCK, IDS_PER_BREATH, INDEXED_TRACES};
 use crate::lookup::Querier;
+use crate::query::room::chunk_spans;
+use crate::query::source::prune::row_groups_of;
 
 /// A row group, and some of its rows.
-pub(super) type Rows = (usize, Range<u32>);
+pub(in crate::query) type Rows = (usize, Range<u32>);
 
 /// Extends the rows that are read with one request to a later page, or begins the next.
-pub(super) fn add_page(runs: &mut Vec<Rows>, (group, rows): Rows) {
+pub(in crate::query) fn add_page(runs: &mut Vec<Rows>, (group, rows): Rows) {
     let is_near = |run: &Range<u32>| (run.start..rows.start).len() < ID_RUN_ROWS;
     match runs.last_mut() {
         Some((of, run)) if *of == group && is_near(run) => run.end = rows.end,
@@ -31,7 +31,7 @@ pub(super) fn add_page(runs: &mut Vec<Rows>, (group, rows): Rows) {
 }
 
 /// All rows of a block, chunk by chunk.
-pub(super) fn all_chunks(open: &OpenBlock) -> Vec<Rows> {
+pub(in crate::query) fn all_chunks(open: &OpenBlock) -> Vec<Rows> {
     let of_group = |group| {
         let chunks = plan_rows(open, group, chunk_spans()).into_iter();
         chunks.map(move |rows| (group, rows))
@@ -149,7 +149,7 @@ impl Querier {
     }
 
     /// Those of some traces that a block has; both ascending. Only the pages that can have one are read, and those between near ones.
-    pub(super) async fn ids_among(
+    pub(in crate::query) async fn ids_among(
         &self,
         tenant: &Arc<str>,
         meta: &Arc<BlockMeta>,
@@ -178,7 +178,7 @@ impl Querier {
     }
 
     /// The rows of a part of a block whose IDs are in some ranges.
-    pub(super) async fn rows_within(
+    pub(in crate::query) async fn rows_within(
         &self,
         tenant: &Arc<str>,
         meta: &Arc<BlockMeta>,
@@ -232,7 +232,7 @@ impl Querier {
     }
 
     /// The ID of each of some rows. `open` may have no other column.
-    pub(super) async fn ids_of_rows(
+    pub(in crate::query) async fn ids_of_rows(
         &self,
         tenant: &Arc<str>,
         meta: &Arc<BlockMeta>,

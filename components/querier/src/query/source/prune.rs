@@ -14,28 +14,28 @@ use vivace_protocol::internal::{Cost, QueryJob};
 use vivace_query_metrics::Sampling;
 use vivace_sidecar::values::{INDEX, Lookup, ValueIndex};
 
-use super::ids::Rows;
-use super::plan::{Kind, QueryPlan};
-use super::room::chunk_spans;
-use super::view::TenantView;
-use super::walk::PARTIAL_GAP_BYTES;
 use crate::limits::{
     FIRST_PRUNED_BLOCKS, INDEX_PAGES_AT_ONCE, PRUNED_REQUEST_BYTES, PRUNED_TRACE_IDS,
     SIDECARS_AT_ONCE, UNSPLIT_GRANULES,
 };
 use crate::lookup::Querier;
+use crate::query::plan::{Kind, QueryPlan};
+use crate::query::room::chunk_spans;
+use crate::query::split::ids::Rows;
+use crate::query::view::TenantView;
+use crate::query::walk::PARTIAL_GAP_BYTES;
 use crate::sidecar::Sidecar;
 use crate::trace_index::filter_parts;
 
 /// What the jobs of a query look up before they read anything else.
 #[derive(Default)]
-pub(super) struct Pruning {
+pub(in crate::query) struct Pruning {
     /// For jobs without traces apart, and with them.
     lookups: [Lookups; 2],
 }
 
 #[derive(Default)]
-pub(super) struct Lookups {
+pub(in crate::query) struct Lookups {
     values: Option<Lookup>,
     /// For live data.
     pub summary: Option<SummaryLookup>,
@@ -138,7 +138,7 @@ impl Candidates<'_> {
 }
 
 /// The row groups of part number `part` of `parts`, in a block that has `count`.
-pub(super) fn row_groups_of((part, parts): (u32, u32), count: usize) -> Range<usize> {
+pub(in crate::query) fn row_groups_of((part, parts): (u32, u32), count: usize) -> Range<usize> {
     let border = |part: u64| (count as u64 * part / u64::from(parts.max(1))) as usize;
     border(part.into())..border(u64::from(part) + 1)
 }
@@ -156,7 +156,7 @@ struct Indexed {
 
 impl Querier {
     /// What a job has to read of its part of a block. None: nothing, not even the footer.
-    pub(super) async fn candidates<'p>(
+    pub(in crate::query) async fn candidates<'p>(
         &self,
         job: &QueryJob,
         plan: &'p QueryPlan,
@@ -198,7 +198,7 @@ impl Querier {
     }
 
     /// The rows of the chunks of a row group that may match.
-    pub(super) fn candidate_chunks(
+    pub(in crate::query) fn candidate_chunks(
         &self,
         open: &OpenBlock,
         number: usize,
@@ -244,7 +244,7 @@ impl Querier {
 
     /// A view without the blocks that, by a trace index, lack all traces that a query names. Their jobs would read the index on every
     /// querier. One block stays: a metrics query that has had no job has no series.
-    pub(super) async fn with_named_traces(
+    pub(in crate::query) async fn with_named_traces(
         &self,
         job: &QueryJob,
         plan: &QueryPlan,
@@ -265,7 +265,7 @@ impl Querier {
     ///
     /// This reads the indexes of many more blocks at a time than their jobs would. It stops when the query turns out not to be selective:
     /// a search then ends after a few jobs.
-    pub(super) async fn mostly_pruned(
+    pub(in crate::query) async fn mostly_pruned(
         &self,
         job: &QueryJob,
         plan: &QueryPlan,

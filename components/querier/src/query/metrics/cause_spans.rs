@@ -36,7 +36,7 @@ const ERROR: u64 = 2;
 const OUTGOING: [u8; 2] = [3, 4];
 
 /// The attributes that are read.
-pub(super) struct SpanColumns {
+pub(in crate::query) struct SpanColumns {
     service: Column,
     place: Vec<Column>,
     peers: Vec<Column>,
@@ -158,7 +158,7 @@ fn throttled(columns: &SpanColumns, chunk: &dyn Chunk) -> Bitmap {
 }
 
 /// It looks only at the traces that are asked for, and builds the tree of each once.
-pub(super) struct SpanReader<'c> {
+pub(in crate::query) struct SpanReader<'c> {
     shape: &'c Shape,
     /// Of `NUMBERS`.
     numbers: [Option<&'c Cells>; 5],

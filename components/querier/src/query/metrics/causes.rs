@@ -13,17 +13,17 @@ use vivace_protocol::internal::{
 use vivace_shards::breathe;
 use vivace_traceql::parse;
 
-use super::cause_spans::{SpanColumns, SpanReader};
-use super::masked::{InPlace, Shortcut};
-use super::search::pipeline_plan;
-use super::walk::{VisitError, Visitor};
+use crate::query::masked::{InPlace, Shortcut};
+use crate::query::metrics::cause_spans::{SpanColumns, SpanReader};
+use crate::query::search::pipeline_plan;
+use crate::query::walk::{VisitError, Visitor};
 use crate::{Error, FoundMemory, JobAnswer};
 
 const TRACE_TIMES: [Column; 2] = [Column::TraceStart, Column::TraceEnd];
 const SECOND: u64 = 1_000_000_000;
 const SPANS_PER_BREATH: usize = 2048;
 
-pub(super) struct CausesPlan {
+pub(in crate::query) struct CausesPlan {
     /// Selects the traces.
     pub plan: Plan,
     pub window: RangeInclusive<u64>,
@@ -82,7 +82,7 @@ impl CausesPlan {
 }
 
 /// The traces of one source, summarized.
-pub(super) struct Summarizing<'j> {
+pub(in crate::query) struct Summarizing<'j> {
     plan: &'j CausesPlan,
     /// Traces that may have spans elsewhere.
     apart: Option<&'j ExcludedTraces>,

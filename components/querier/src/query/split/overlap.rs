@@ -1,4 +1,4 @@
-//! Traces that have spans in more than one place, in a view whose IDs fit into memory. `splits.rs` finds them in any view.
+//! Traces that have spans in more than one place, in a view whose IDs fit into memory. `ranges.rs` finds them in any view.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -11,12 +11,12 @@ use vivace_columns::in_both;
 use vivace_model::TraceId;
 use vivace_protocol::internal::{Cost, Gaps, TraceSet};
 
-use super::derived::Derived;
-use super::view::TenantView;
 use crate::Error;
 use crate::FoundMemory;
 use crate::limits::{BLOCKS_AT_ONCE, IDS_PER_PLACE, IDS_PER_RANGE, OVERLAP_NEW_BLOCKS};
 use crate::lookup::Querier;
+use crate::query::derived::Derived;
+use crate::query::view::TenantView;
 
 /// Traces with spans in several batches or blocks of a view.
 #[derive(Debug, Default)]
@@ -183,13 +183,16 @@ fn borders(lists: &[&[TraceId]]) -> Vec<Option<TraceId>> {
 }
 
 /// Takes the ids before a border, or all, off an ascending list.
-pub(super) fn take_before<'l>(list: &mut &'l [TraceId], border: Option<TraceId>) -> &'l [TraceId] {
+pub(in crate::query) fn take_before<'l>(
+    list: &mut &'l [TraceId],
+    border: Option<TraceId>,
+) -> &'l [TraceId] {
     let count = list.partition_point(|id| border.is_none_or(|border| *id < border));
     list.split_off(..count).unwrap_or_default()
 }
 
 /// The ids that `lists` have more than once, or that `others` have too; all ascending. The work grows with `lists`, not with `others`.
-pub(super) async fn repeated(
+pub(in crate::query) async fn repeated(
     mut lists: Vec<&[TraceId]>,
     others: &[&[TraceId]],
 ) -> Result<(Vec<TraceId>, FoundMemory), Error> {

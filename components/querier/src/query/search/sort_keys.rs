@@ -12,16 +12,16 @@ use vivace_protocol::internal::{Cost, ExcludedTraces, JobOutput, Partial, QueryJ
 use vivace_shards::breathe;
 use vivace_traceql::Intrinsic;
 
-use super::choice::BlockJob;
-use super::derived::Derived;
-use super::plan::QueryPlan;
-use super::prune::{Candidates, row_groups_of};
-use super::search::SearchPlan;
-use super::walk::{VisitError, Visitor};
 use crate::Error;
 use crate::FoundMemory;
 use crate::JobAnswer;
 use crate::lookup::Querier;
+use crate::query::derived::Derived;
+use crate::query::plan::QueryPlan;
+use crate::query::search::SearchPlan;
+use crate::query::source::choice::BlockJob;
+use crate::query::source::prune::{Candidates, row_groups_of};
+use crate::query::walk::{VisitError, Visitor};
 
 /// The first places of an order.
 struct Top {
@@ -50,7 +50,7 @@ impl Top {
 
 impl Querier {
     /// Runs an ordered search on a part of a block. Not for restricted readers: stored times include hidden spans.
-    pub(super) async fn sort_keys(
+    pub(in crate::query) async fn sort_keys(
         &self,
         job: &QueryJob,
         (query, plan): (&QueryPlan, &SearchPlan),

@@ -20,17 +20,17 @@ use vivace_sidecar::projection::{
     Unusable,
 };
 
-pub(super) use self::plan::ProjectionPlan;
-use super::choice::BlockJob;
-use super::plan::Kind;
-use super::prune::{Candidates, row_groups_of};
-use super::room::ChunkRoom;
-use super::walk::VisitError;
+pub(in crate::query) use self::plan::ProjectionPlan;
+use crate::query::plan::Kind;
+use crate::query::room::ChunkRoom;
+use crate::query::source::choice::BlockJob;
+use crate::query::source::prune::{Candidates, row_groups_of};
+use crate::query::walk::VisitError;
 use crate::sidecar::Sidecar;
 use crate::{Error, JobAnswer, Querier};
 
 /// Why a job gets no answer from the projection.
-pub(super) enum Fallback {
+pub(in crate::query) enum Fallback {
     Scan(ScanReason),
     Damaged(&'static str),
     /// A scan would fail too.
@@ -87,7 +87,7 @@ impl From<VisitError> for Fallback {
 }
 
 /// A job, and the segments that have its rows.
-pub(super) struct ProjectionJob<'j> {
+pub(in crate::query) struct ProjectionJob<'j> {
     querier: &'j Querier,
     block: BlockJob<'j>,
     plan: &'j ProjectionPlan,

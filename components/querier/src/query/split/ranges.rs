@@ -16,16 +16,16 @@ use vivace_model::TraceId;
 use vivace_protocol::internal::{Cost, IdRange, JobOutput, Partial, Splits};
 use vivace_shards::{breathe, memory};
 
-use super::cursor::{Cursor, border, next_pages};
-use super::derived::Derived;
-use super::ids::Rows;
-use super::overlap::{repeated, take_before};
-use super::view::TenantView;
 use crate::limits::{
     BLOCKS_AT_ONCE, ID_RUN_ROWS, ID_RUNS_AT_ONCE, SAMPLED_BLOCKS, SAMPLED_PAGES,
     SHARE_BYTES_PER_ID, STEP_IDS, STEP_IDS_PER_PART,
 };
 use crate::lookup::Querier;
+use crate::query::derived::Derived;
+use crate::query::split::cursor::{Cursor, border, next_pages};
+use crate::query::split::ids::Rows;
+use crate::query::split::overlap::{repeated, take_before};
+use crate::query::view::TenantView;
 use crate::{Error, FoundMemory, JobAnswer};
 
 const ID_BYTES: usize = size_of::<TraceId>();
@@ -130,7 +130,7 @@ impl Querier {
     }
 
     /// Runs a job on `Source::Ids`.
-    pub(super) async fn splits(
+    pub(in crate::query) async fn splits(
         &self,
         tenant: &Arc<str>,
         (range, blocks): (IdRange, &[Arc<BlockMeta>]),

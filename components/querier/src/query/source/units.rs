@@ -8,13 +8,13 @@ use vivace_boxed::boxed;
 use vivace_protocol::internal::Cost;
 use vivace_protocol::internal::QueryJob;
 
-use super::choice::{BlockJob, Choice};
-use super::plan::{Kind, QueryPlan};
-use super::view::{ScanUnit, TenantView};
 use crate::Error;
 use crate::limits::SIDECARS_AT_ONCE;
 use crate::limits::{SPLIT_BLOCK_BYTES, UNITS_PER_WORKER};
 use crate::lookup::Querier;
+use crate::query::plan::{Kind, QueryPlan};
+use crate::query::source::choice::{BlockJob, Choice};
+use crate::query::view::{ScanUnit, TenantView};
 
 impl Querier {
     /// Units of about `target_bytes`, newest first. If these are too few to keep `workers` busy until the end, large blocks are split

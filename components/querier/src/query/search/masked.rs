@@ -14,15 +14,15 @@ use vivace_protocol::internal::Cost;
 use vivace_shards::breathe;
 use vivace_traceql::Intrinsic;
 
-use super::gather::Gathering;
-use super::search::SearchPlan;
-use super::walk::{VisitError, Visitor};
 use crate::limits::FIRST_JOINED_TRACES;
+use crate::query::search::SearchPlan;
+use crate::query::split::gather::Gathering;
+use crate::query::walk::{VisitError, Visitor};
 
 const TIMES: [Column; 2] = [Column::SpanStart, Column::Intrinsic(Intrinsic::Duration)];
 
 /// The traces that a search would take from the joined `visible` spans of a chunk. `until`: later ones in the order are of no use.
-pub(super) async fn search(
+pub(in crate::query) async fn search(
     plan: &SearchPlan,
     chunk: &mut dyn Chunk,
     visible: &Bitmap,

@@ -11,9 +11,9 @@ use vivace_sidecar::projection::{Detail, Piece, ProjectionChunk, SECOND, Segment
 use super::{Fallback, ProjectionJob};
 use crate::cache::KeptPart;
 use crate::query::Derived;
-use crate::query::choice::{BlockJob, Choice};
-use crate::query::prune::Candidates;
 use crate::query::search::SearchPlan;
+use crate::query::source::choice::{BlockJob, Choice};
+use crate::query::source::prune::Candidates;
 use crate::{Error, Querier};
 
 /// The traces of a segment that pass a query's filters, whatever their times.

@@ -7,13 +7,13 @@ use vivace_block_reader::{OpenBlock, RowGroup};
 use vivace_model::TraceId;
 use vivace_protocol::internal::IdRange;
 
-use super::ids::{Rows, add_page};
+use crate::query::split::ids::{Rows, add_page};
 
 /// One in so many IDs is looked at to find a border. A prime, so that it is no divisor of the length of pages.
 const SAMPLE_STEP: usize = 61;
 
 /// Goes through the pages of a block within a range.
-pub(super) struct Cursor {
+pub(in crate::query) struct Cursor {
     /// The block's position in the job.
     pub block: usize,
     /// With no other column than the IDs. None: there is no room for it, so the block is opened for each read.
@@ -88,7 +88,11 @@ impl Cursor {
 }
 
 /// Takes the pages with the lowest IDs up to `end`, about `most` rows of them: for each cursor, the rows of each request.
-pub(super) fn next_pages(cursors: &mut [Cursor], end: TraceId, most: usize) -> Vec<Vec<Rows>> {
+pub(in crate::query) fn next_pages(
+    cursors: &mut [Cursor],
+    end: TraceId,
+    most: usize,
+) -> Vec<Vec<Rows>> {
     let floors = cursors.iter().enumerate();
     let floors = floors.filter_map(|(at, cursor)| Some(Reverse((cursor.floor()?, at))));
     let mut lowest: BinaryHeap<_> = floors.collect();
@@ -111,7 +115,7 @@ pub(super) fn next_pages(cursors: &mut [Cursor], end: TraceId, most: usize) -> V
 }
 
 /// If ascending lists have more than `most` IDs: the ID up to which they have about three quarters of that.
-pub(super) fn border(lists: &[Vec<TraceId>], most: usize) -> Option<TraceId> {
+pub(in crate::query) fn border(lists: &[Vec<TraceId>], most: usize) -> Option<TraceId> {
     if lists.iter().map(Vec::len).sum::<usize>() <= most {
         return None;
     }

@@ -16,14 +16,14 @@ use vivace_protocol::internal::{Cost, LiveTraces, Mask, QueryJob, TraceSet};
 use vivace_shards::breathe;
 use vivace_traceql::parse;
 
-use super::gather::Gathering;
-use super::live::candidates;
-use super::plan::{Kind, QueryPlan};
-use super::prune::Lookups;
-use super::room::chunk_spans;
-use super::search::pipeline_plan;
-use super::walk::{VisitError, Visitor, live_error};
 use crate::limits::{FIRST_JOINED_TRACES, JOINED_GROWTH};
+use crate::query::live::candidates;
+use crate::query::plan::{Kind, QueryPlan};
+use crate::query::room::chunk_spans;
+use crate::query::search::pipeline_plan;
+use crate::query::source::prune::Lookups;
+use crate::query::split::gather::Gathering;
+use crate::query::walk::{VisitError, Visitor, live_error};
 use crate::runs::RunReader;
 use crate::{Error, FoundMemory};
 
@@ -85,7 +85,7 @@ impl Segment {
 }
 
 /// One job's way through some runs.
-pub(super) struct LiveJoin<'j, V> {
+pub(in crate::query) struct LiveJoin<'j, V> {
     job: &'j QueryJob,
     plan: &'j QueryPlan,
     looked: Looked,

@@ -6,7 +6,7 @@ use crate::limits::PROBE_SPANS;
 
 /// The spans that a query's matches have turned out to need. Its jobs on a shard share it, so that only the first of them probe in vain.
 #[derive(Default)]
-pub(super) struct Needed(Cell<u32>);
+pub(in crate::query) struct Needed(Cell<u32>);
 
 impl Needed {
     pub fn is_within_probes(&self) -> bool {
@@ -15,7 +15,7 @@ impl Needed {
 }
 
 /// The probes of one job.
-pub(super) struct Probes<'p> {
+pub(in crate::query) struct Probes<'p> {
     needed: &'p Needed,
     /// Spans of the probe that is under way.
     current: Option<u32>,

@@ -1,5 +1,8 @@
 //! Metrics queries.
 
+pub(super) mod cause_spans;
+pub(super) mod causes;
+
 use std::ops::ControlFlow;
 
 use vivace_columns::{Bitmap, Chunk, Column, Level, LoadError, Selection};

@@ -10,14 +10,14 @@ use vivace_columns::{Bitmap, Chunk, plan_rows};
 use vivace_protocol::internal::{Cost, JobOutput, Mask};
 use vivace_query_metrics::{ExemplarSearch, Partials};
 
-use super::masked::Shortcut as _;
-use super::metrics::Counting;
-use super::rollup::RollupQuery;
-use super::room::chunk_spans;
-use super::walk::{VisitError, Visitor};
 use crate::Error;
 use crate::limits::{EXEMPLAR_ROWS, EXEMPLAR_ROWS_GROWTH, EXEMPLAR_WINDOWS, ROW_RANGES_AT_ONCE};
 use crate::lookup::Querier;
+use crate::query::masked::Shortcut as _;
+use crate::query::metrics::Counting;
+use crate::query::room::chunk_spans;
+use crate::query::source::rollup::RollupQuery;
+use crate::query::walk::{VisitError, Visitor};
 
 /// Some rows of a row group.
 #[derive(Clone)]
@@ -65,7 +65,7 @@ fn chunks(open: &OpenBlock) -> Vec<RowRange> {
 }
 
 impl Querier {
-    pub(super) async fn add_exemplars(
+    pub(in crate::query) async fn add_exemplars(
         &self,
         query: &RollupQuery<'_>,
         meta: &Arc<BlockMeta>,

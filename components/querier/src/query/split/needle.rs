@@ -8,9 +8,9 @@ use vivace_traceql::{
     parse,
 };
 
-use super::plan::QueryPlan;
-use super::search::never_fails;
 use crate::limits::NEEDLE_FILTERS;
+use crate::query::plan::QueryPlan;
+use crate::query::search::never_fails;
 
 impl QueryPlan {
     /// Plain searches, each of which finds every trace that can match the plan's question. A restricted reader has none: whether a value is
@@ -26,7 +26,7 @@ impl QueryPlan {
     }
 
     /// The same with those that name no value, the last filter first: it tends to be the most selective.
-    pub(super) fn common_needles(&self, question: &Question) -> Vec<String> {
+    pub(in crate::query) fn common_needles(&self, question: &Question) -> Vec<String> {
         searches(self.conditions(question).into_iter().rev())
     }
 

@@ -9,9 +9,9 @@ use vivace_engine::{FoundTags, Tag, text_tag};
 use vivace_protocol::internal::{Cost, QueryJob, WantedTags};
 use vivace_sidecar::tags::{NAMES, Names, VALUES, Values};
 
-use super::tags::TagsPlan;
 use crate::Error;
 use crate::lookup::Querier;
+use crate::query::tags::TagsPlan;
 use crate::sidecar::Sidecar;
 
 /// Values between two pauses.
@@ -24,13 +24,13 @@ fn row_groups(all: usize, (part, parts): (u32, u32)) -> Range<usize> {
 }
 
 /// Sidecars and dictionaries also have the tags of hidden spans, and of traces that are being redacted.
-pub(super) fn sees_all_spans(job: &QueryJob) -> bool {
+pub(in crate::query) fn sees_all_spans(job: &QueryJob) -> bool {
     job.caller.policy.restriction().is_none() && job.apart.is_empty()
 }
 
 impl Querier {
     /// For each block, whether its sidecar has the answer.
-    pub(super) async fn answered_by_tag_sections(
+    pub(in crate::query) async fn answered_by_tag_sections(
         &self,
         job: &QueryJob,
         plan: &TagsPlan,
@@ -51,7 +51,7 @@ impl Querier {
     }
 
     /// The answer of a job that may see all spans of its part of a block. None: the rows have to be read.
-    pub(super) async fn tags_of_block(
+    pub(in crate::query) async fn tags_of_block(
         &self,
         (tenant, meta): (&Arc<str>, &Arc<BlockMeta>),
         part: (u32, u32),
@@ -125,7 +125,7 @@ impl Querier {
 
     /// How many distinct values the wanted field has in a block, up to the end of a part. A filtered job that has found them all
     /// can stop.
-    pub(super) async fn distinct_values(
+    pub(in crate::query) async fn distinct_values(
         &self,
         (tenant, meta): (&Arc<str>, &Arc<BlockMeta>),
         part: (u32, u32),

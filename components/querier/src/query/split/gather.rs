@@ -17,23 +17,23 @@ use vivace_shards::breathe;
 use vivace_shards::memory::{Charge, Kind as MemoryKind, charge};
 use vivace_traceql::{Intrinsic, Query};
 
-use super::plan::{Kind, QueryPlan};
-use super::room::chunk_spans;
-use super::rows::row_ranges;
-use super::search::pipeline_plan;
-use super::view::TenantView;
-use super::walk::{PARTIAL_GAP_BYTES, VisitError, Visitor, live_error};
 use crate::Error;
 use crate::limits::{
     BLOCKS_AT_ONCE, FIRST_JOINED_TRACES, JOINED_BYTES, JOINED_BYTES_PER_SPAN, JOINED_GROWTH,
     LISTED_TRACES, ROW_RANGES_AT_ONCE, SHRUNK_RANGE_BYTES,
 };
 use crate::lookup::Querier;
+use crate::query::plan::{Kind, QueryPlan};
+use crate::query::room::chunk_spans;
+use crate::query::rows::row_ranges;
+use crate::query::search::pipeline_plan;
+use crate::query::view::TenantView;
+use crate::query::walk::{PARTIAL_GAP_BYTES, VisitError, Visitor, live_error};
 
 impl Querier {
     /// Shows a visitor these traces with all of their spans, one range of ids after the other, until it has enough. Of duplicates
     /// the first is taken; for a restricted reader, the first visible one.
-    pub(super) async fn walk_traces<V: Visitor>(
+    pub(in crate::query) async fn walk_traces<V: Visitor>(
         &self,
         view: &TenantView,
         mut ids: Vec<TraceId>,
@@ -117,7 +117,7 @@ impl Querier {
     }
 
     /// The blocks of a view that may have some traces, by position, each with those that it may have; all ascending.
-    pub(super) async fn holders(
+    pub(in crate::query) async fn holders(
         &self,
         view: &TenantView,
         ids: &[TraceId],
@@ -173,7 +173,7 @@ impl Querier {
 }
 
 /// Some traces that are being joined, and their memory.
-pub(super) struct Gathering<'i> {
+pub(in crate::query) struct Gathering<'i> {
     ids: &'i [TraceId],
     joining: Joining<'i>,
     for_all: bool,

@@ -6,15 +6,15 @@ use vivace_block::BlockMeta;
 use vivace_protocol::internal::{Cost, QueryJob, ScanReason};
 use vivace_sidecar::projection::{INDEX, Index};
 
-use super::plan::{Kind, QueryPlan};
-use super::projection::{Fallback, ProjectionJob, ProjectionPlan};
-use super::rollup::RollupQuery;
+use crate::query::plan::{Kind, QueryPlan};
+use crate::query::source::projection::{Fallback, ProjectionJob, ProjectionPlan};
+use crate::query::source::rollup::RollupQuery;
 use crate::sidecar::Sidecar;
 use crate::{Error, JobAnswer, Querier};
 
 /// A job on a part of a block.
 #[derive(Clone, Copy)]
-pub(super) struct BlockJob<'j> {
+pub(in crate::query) struct BlockJob<'j> {
     pub job: &'j QueryJob,
     pub plan: &'j QueryPlan,
     pub meta: &'j Arc<BlockMeta>,
@@ -22,7 +22,7 @@ pub(super) struct BlockJob<'j> {
     pub part: (u32, u32),
 }
 
-pub(super) enum Choice<'j> {
+pub(in crate::query) enum Choice<'j> {
     Rollup(RollupQuery<'j>),
     Projection(&'j ProjectionPlan, Arc<Index>),
     Scan(ScanReason),
@@ -31,7 +31,7 @@ pub(super) enum Choice<'j> {
 impl Querier {
     /// Returns the cheapest source that gives what a scan would, as far as the sidecar's summaries tell. A rollup answers only for
     /// a whole block. A job that finds its source unusable discards what it has, and goes on to the next.
-    pub(super) async fn choose<'j>(
+    pub(in crate::query) async fn choose<'j>(
         &self,
         BlockJob {
             job, plan, meta, ..
@@ -82,7 +82,7 @@ impl Querier {
     }
 
     /// Answers a metrics or tag job without `data.parquet`'s spans. None: it has to scan.
-    pub(super) async fn run_without_scan(
+    pub(in crate::query) async fn run_without_scan(
         &self,
         block: BlockJob<'_>,
         cost: &mut Cost,
@@ -118,7 +118,7 @@ impl Querier {
     }
 
     /// Runs `work` if the projection was chosen. The inner error says why the job needs another source.
-    pub(super) async fn on_projection<T>(
+    pub(in crate::query) async fn on_projection<T>(
         &self,
         block: BlockJob<'_>,
         choice: Choice<'_>,

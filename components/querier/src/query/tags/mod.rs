@@ -1,5 +1,7 @@
 //! Names and values of tags.
 
+pub(super) mod block;
+
 use std::ops::ControlFlow;
 
 use vivace_columns::{Bitmap, Chunk, Column, Level, Looked};
@@ -10,7 +12,7 @@ use vivace_protocol::internal::{
 use vivace_traceql::{Condition, TagFilter, tag_filter};
 
 use super::masked::{InPlace, Shortcut};
-use super::tags_of_block::sees_all_spans;
+use super::tags::block::sees_all_spans;
 use super::walk::{VisitError, Visitor};
 use crate::Error;
 use crate::FoundMemory;

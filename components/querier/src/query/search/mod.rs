@@ -1,5 +1,10 @@
 //! Searches.
 
+pub(super) mod block;
+pub(super) mod masked;
+pub(super) mod probe;
+pub(super) mod sort_keys;
+
 use std::collections::HashMap;
 use std::ops::{ControlFlow, RangeInclusive};
 use std::sync::Arc;
@@ -13,8 +18,7 @@ use vivace_protocol::internal::{Cost, ExcludedTraces, JobOutput, Partial, Search
 use vivace_traceql::{BinaryOp, Element, Expr, Query, SpansetExpr, Static, UnaryOp, parse};
 
 use super::masked::{InPlace, Shortcut};
-use super::masked_search;
-use super::probe::{Needed, Probes};
+use super::search::probe::{Needed, Probes};
 use super::walk::{VisitError, Visitor};
 use crate::Error;
 use crate::FoundMemory;
@@ -230,7 +234,7 @@ impl Shortcut for Search<'_> {
             return Ok(InPlace::Join(visible));
         }
         let until = self.until().map_err(VisitError::Other)?;
-        let traces = masked_search::search(self.plan, chunk, &visible, until).await?;
+        let traces = masked::search(self.plan, chunk, &visible, until).await?;
         Ok(InPlace::Done(self.add(traces).map_err(VisitError::Other)?))
     }
 }

@@ -13,18 +13,18 @@ use vivace_shards::breathe;
 use vivace_sidecar::rollup::{Dimensions, PAGES, PageCells, SUMMARY, Stream, Summary, Tier};
 use vivace_traceql::{Field, Intrinsic};
 
-use super::metrics::CountPlan;
-use super::view::TenantView;
 use crate::Error;
 use crate::FoundMemory;
 use crate::JobAnswer;
 use crate::limits::INDEXED_TRACES;
 use crate::limits::ROLLUP_MIN_SPANS;
 use crate::lookup::Querier;
+use crate::query::metrics::CountPlan;
+use crate::query::view::TenantView;
 use crate::sidecar::Sidecar;
 
 /// A metrics query that a rollup with these dimensions can answer.
-pub(super) struct RollupQuery<'j> {
+pub(in crate::query) struct RollupQuery<'j> {
     pub job: &'j QueryJob,
     pub plan: &'j CountPlan,
     pub mask: Option<&'j Mask>,
@@ -32,7 +32,7 @@ pub(super) struct RollupQuery<'j> {
 }
 
 /// The values of an answer, still without exemplars.
-pub(super) struct Counted {
+pub(in crate::query) struct Counted {
     partials: Partials,
     search: ExemplarSearch,
     /// Of the pages.
@@ -218,7 +218,7 @@ impl<'j> RollupQuery<'j> {
 
 impl Querier {
     /// Adds up the cells of a block's rollup. None: the job needs another source.
-    pub(super) async fn count_rollup(
+    pub(in crate::query) async fn count_rollup(
         &self,
         query: &RollupQuery<'_>,
         meta: &Arc<BlockMeta>,
@@ -231,7 +231,7 @@ impl Querier {
     }
 
     /// Adds the exemplars, and returns the answer of a job over the whole block.
-    pub(super) async fn finish_rollup(
+    pub(in crate::query) async fn finish_rollup(
         &self,
         query: &RollupQuery<'_>,
         meta: &Arc<BlockMeta>,
@@ -255,7 +255,11 @@ impl Querier {
     }
 
     /// Whether the block is sure to have none of the traces that pending redactions hide.
-    pub(super) async fn has_none_apart(&self, job: &QueryJob, meta: &Arc<BlockMeta>) -> bool {
+    pub(in crate::query) async fn has_none_apart(
+        &self,
+        job: &QueryJob,
+        meta: &Arc<BlockMeta>,
+    ) -> bool {
         if job.apart.is_empty() {
             return true;
         }

@@ -5,18 +5,18 @@ use vivace_block_reader::OpenBlock;
 use vivace_columns::{Bitmap, plan_rows, spans_in};
 use vivace_protocol::internal::{Cost, ScanReason};
 
-use super::choice::BlockJob;
-use super::ids::Rows;
-use super::room::chunk_spans;
-use super::search::Search;
 use crate::limits::{
     MATCH_GAP_SPANS, MATCH_RANGES_PER_CHUNK, ROW_RANGES_AT_ONCE, UNSPLIT_CHUNK_SPANS,
 };
+use crate::query::room::chunk_spans;
+use crate::query::search::Search;
+use crate::query::source::choice::BlockJob;
+use crate::query::split::ids::Rows;
 use crate::{Error, Querier};
 
 impl Querier {
     /// Not for restricted readers.
-    pub(super) async fn search_block(
+    pub(in crate::query) async fn search_block(
         &self,
         block: BlockJob<'_>,
         search: &mut Search<'_>,
