@@ -40,7 +40,7 @@ pub const READS_AT_ONCE: usize = 8;
 pub const READ_GAP_RECORDS: u64 = 32;
 pub const READ_GAP_BYTES: u64 = 128 << 10;
 
-/// A run ends with the record that reaches either. A job has one run in memory at a time.
+/// A run ends with the record that reaches either. A job has one run in memory at a time, and a join also the next.
 pub const RUN_BYTES: u64 = 1 << 20;
 pub const RUN_RECORDS: usize = 2048;
 

@@ -3,6 +3,7 @@
 mod compacted;
 mod jobs;
 mod limited;
+mod live_traces;
 mod lookup;
 mod projection;
 mod pruning;

@@ -8,6 +8,7 @@ use std::collections::HashMap;
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
+use futures_util::future::{OptionFuture, join};
 use vivace_columns::{BatchChunk, Chunk as _, Looked, in_both};
 use vivace_engine::{Order, Plan, Scope, find};
 use vivace_messages::{LiveRun, RunSummary};
@@ -33,6 +34,12 @@ const TRACES_PER_RESULT: usize = 2;
 /// The newest records that needles are tried on.
 const SAMPLED_RECORDS: usize = 4;
 
+/// A needle that rules out fewer than one in so many traces of the records that are read for it does not pay for reading them twice.
+const RULED_OUT_SHARE: usize = 8;
+
+/// The most runs after which such a needle is tried again.
+const UNFILTERED_RUNS: u32 = 32;
+
 /// A segment's IDs are searched for in a summary that has so many times more. Otherwise the summary's are looked up in the segment.
 const SEARCHED_SHARE: usize = 8;
 
@@ -52,6 +59,25 @@ enum Selector<'j> {
     Visible(&'j Mask),
     /// Those that have spans elsewhere too. The visitor reports them as parts.
     Deferred,
+}
+
+/// The newest records can make a common needle look rare, if they come from other services. While it rules out few traces, it is tried
+/// on ever fewer runs. Of the others, the sweep takes all traces of the records that may have it.
+#[derive(Default)]
+struct NeedleBackoff {
+    /// Runs until the next try.
+    remaining: u32,
+    /// What that becomes if the next try rules out few traces too.
+    next: u32,
+}
+
+impl NeedleBackoff {
+    fn tried(&mut self, hits: usize, traces: usize) {
+        (self.remaining, self.next) = match (traces - hits) * RULED_OUT_SHARE < traces {
+            true => (self.next, (2 * self.next + 1).min(UNFILTERED_RUNS)),
+            false => (0, 0),
+        };
+    }
 }
 
 /// Traces in the order in which they were selected.
@@ -95,6 +121,9 @@ pub(in crate::query) struct LiveJoin<'j, V> {
     memory: FoundMemory,
     /// The number of traces that are joined next.
     range_traces: usize,
+    backoff: NeedleBackoff,
+    /// Some traces were selected without reading their records, so the join counts what it inspects.
+    has_unfiltered: bool,
     visitor: &'j mut V,
     cost: &'j mut Cost,
 }
@@ -114,6 +143,8 @@ impl<'j, V: Visitor> LiveJoin<'j, V> {
             summaries: vec![None; runs.len()],
             memory: FoundMemory::default(),
             range_traces: FIRST_JOINED_TRACES,
+            backoff: NeedleBackoff::default(),
+            has_unfiltered: false,
             visitor,
             cost,
         }
@@ -254,27 +285,31 @@ impl<'j, V: Visitor> LiveJoin<'j, V> {
             Selector::All | Selector::Deferred if start >= end => return Ok(Vec::new()),
             Selector::All | Selector::Deferred => {
                 let (summary, own) = (self.summary(run).await?, start.max(live.records.start)..end);
-                let all = summary
-                    .records
-                    .iter()
-                    .copied()
-                    .zip(summary.traces.iter().copied());
-                let mut hits =
-                    Vec::from_iter(all.filter(|(at, _)| own.contains(&usize::from(*at))));
-                hits.sort_unstable_by_key(|(at, _)| std::cmp::Reverse(*at));
-                return Ok(hits);
+                return Ok(traces_of(&summary, |at| own.contains(&at)));
             }
         };
         records.retain(|at| *at < end);
-        let mut hits = Vec::new();
-        if !records.is_empty() {
-            for (offset, batch) in reader.batches(&records).await?.iter().rev() {
-                self.inspect(batch);
-                let ids = selected(selector, batch).await.map_err(live_error)?;
-                let at = live.run.position(*offset) as u16;
-                hits.extend(ids.into_iter().map(|id| (at, id)));
-                breathe().await;
-            }
+        if records.is_empty() {
+            return Ok(Vec::new());
+        }
+        if self.backoff.remaining > 0 {
+            self.backoff.remaining -= 1;
+            self.has_unfiltered = true;
+            let summary = self.summary(run).await?;
+            return Ok(traces_of(&summary, |at| records.binary_search(&at).is_ok()));
+        }
+        let (mut hits, mut traces) = (Vec::new(), 0);
+        for (offset, batch) in reader.batches(&records).await?.iter().rev() {
+            self.inspect(batch);
+            let ids = selected(selector, batch).await.map_err(live_error)?;
+            let at = live.run.position(*offset) as u16;
+            hits.extend(ids.into_iter().map(|id| (at, id)));
+            traces += batch.view().trace_count();
+            breathe().await;
+        }
+        // A mask is applied to every run.
+        if matches!(selector, Selector::Needle(_)) {
+            self.backoff.tried(hits.len(), traces);
         }
         Ok(hits)
     }
@@ -315,8 +350,9 @@ impl<'j, V: Visitor> LiveJoin<'j, V> {
                 && (!skips || segment.overlaps[*trace] == [true; 2])
         };
         let own: Vec<usize> = (0..segment.ids.len()).filter(is_own).collect();
-        self.join(segment, &own, matches!(selector, Selector::All))
-            .await
+        let inspects =
+            std::mem::take(&mut self.has_unfiltered) || matches!(selector, Selector::All);
+        self.join(segment, &own, inspects).await
     }
 
     /// Finds the records of a segment's traces.
@@ -400,13 +436,25 @@ impl<'j, V: Visitor> LiveJoin<'j, V> {
         records: &[Record],
         inspects: bool,
     ) -> Result<(), Error> {
-        for of_run in records.chunk_by(|a, b| a.0 == b.0) {
+        let runs = self.runs;
+        let read = async |of_run: &[Record]| {
             let positions: Vec<usize> = of_run.iter().map(|(_, at)| usize::from(*at)).collect();
-            let reader = RunReader::new(&self.runs[of_run[0].0 as usize]);
-            let batches = reader.batches(&positions).await?;
-            gathering
-                .add_live(batches.iter().map(|(_, batch)| batch))
-                .await?;
+            let reader = RunReader::new(&runs[of_run[0].0 as usize]);
+            reader.batches(&positions).await
+        };
+        let (mut by_run, mut ahead) = (records.chunk_by(|a, b| a.0 == b.0).peekable(), None);
+        while let Some(of_run) = by_run.next() {
+            let batches = match ahead.take() {
+                Some(Ok(batches)) => batches,
+                // There may have been no memory for two runs.
+                Some(Err(_)) | None => read(of_run).await?,
+            };
+            // The partition's owner reads the next run from its log meanwhile.
+            let next = OptionFuture::from(by_run.peek().copied().map(&read));
+            let adding = gathering.add_live(batches.iter().map(|(_, batch)| batch));
+            let (next, added) = join(next, adding).await;
+            added?;
+            ahead = next;
             if inspects {
                 self.cost.inspected_bytes += batches
                     .iter()
@@ -419,6 +467,14 @@ impl<'j, V: Visitor> LiveJoin<'j, V> {
         }
         Ok(())
     }
+}
+
+/// The traces of some records of a run, the newest record first.
+fn traces_of(summary: &RunSummary, is_wanted: impl Fn(usize) -> bool) -> Vec<(u16, TraceId)> {
+    let all = (summary.records.iter().copied()).zip(summary.traces.iter().copied());
+    let mut traces = Vec::from_iter(all.filter(|(at, _)| is_wanted(usize::from(*at))));
+    traces.sort_unstable_by_key(|(at, _)| std::cmp::Reverse(*at));
+    traces
 }
 
 /// The traces of a batch that have a span which a selector takes, ascending.

@@ -1,0 +1,136 @@
+//! What a job over whole live traces reads back from the log.
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use vivace_engine::AnswerOptions;
+use vivace_messages::{LiveRun, LiveStoreError, ReadBack, Run, RunRecord, SummaryShare};
+use vivace_model::{SpanBatch, SpanBatchBuilder, SpanId, SpanRow, StringId, TraceId};
+use vivace_protocol::internal::{
+    Caller, JobOutput, LiveTraces, QueryJob, Question, SearchQuestion,
+};
+use vivace_querier::{Querier, QuerierCaches, runs};
+use vivace_shards::{Class, mailbox, spawn};
+use vivace_testkit::span_row;
+
+use crate::support::{BoxError, Bucket, TENANT, simulate};
+
+/// Each is a run. The even ones have roots, and the odd ones their children: so the newest has no root.
+const RECORDS: u64 = 400;
+const TRACES_PER_RECORD: u64 = 4;
+
+fn record(offset: u64, root: fn(u64) -> &'static str) -> Result<SpanBatch, BoxError> {
+    let (mut builder, none) = (SpanBatchBuilder::new(), StringId(0));
+    let resource = builder.resource(0, none, &[])?;
+    let scope = builder.scope(none, none, 0, none)?;
+    let (first, is_child) = (offset / 2 * TRACES_PER_RECORD, offset % 2 == 1);
+    for trace in first..first + TRACES_PER_RECORD {
+        let name = builder.intern(if is_child { "call" } else { root(trace) });
+        let id = TraceId(u128::from(trace + 1).to_be_bytes());
+        builder.end_span(SpanRow {
+            name,
+            parent_span_id: is_child.then_some(SpanId([1; 8])),
+            start_unix_nano: 1_000,
+            end_unix_nano: 2_000,
+            ..span_row(id, SpanId([1 + u8::from(is_child); 8]), resource, scope)
+        })?;
+    }
+    Ok(builder.finish().ok_or("no spans")?)
+}
+
+/// The number of traces that jobs between some offsets find, and of the records that they read. `fits`: records in memory at once.
+async fn search(
+    root: fn(u64) -> &'static str,
+    borders: &[u64],
+    fits: usize,
+) -> Result<(usize, u64), BoxError> {
+    let batches = (0..RECORDS).map(|offset| record(offset, root));
+    let batches: Vec<SpanBatch> = batches.collect::<Result<_, _>>()?;
+    let ((log, requests), share) = (mailbox::bounded::<ReadBack>(8), SummaryShare::new(u64::MAX));
+    let live = Vec::from_iter((0..).zip(&batches).map(|(offset, batch)| {
+        let bytes = batch.as_bytes().len() as u32;
+        LiveRun {
+            run: Run::new(0, vec![RunRecord { offset, bytes }], Vec::new(), &share),
+            records: 0..1,
+            resident: Arc::default(),
+            log: Some(log.clone()),
+        }
+    }));
+    let reads = Rc::new(Cell::new(0));
+    let (counted, memory) = (Rc::clone(&reads), Arc::new(()));
+    let _owner = spawn(Class::Query, async move {
+        while let Some(ReadBack { records, reply, .. }) = requests.recv().await {
+            if Arc::strong_count(&memory) > fits {
+                drop(reply.send(Err(LiveStoreError::Memory("full".into()))));
+                continue;
+            }
+            counted.set(counted.get() + 1);
+            let offset = records[0].offset;
+            let batch = batches[offset as usize]
+                .clone()
+                .with_owner(Arc::clone(&memory));
+            drop(reply.send(Ok(vec![(offset, batch)])));
+        }
+    });
+    for run in &live {
+        runs::summarize(run.clone()).await;
+    }
+    reads.set(0);
+    let job = Arc::new(QueryJob {
+        caller: Caller::unrestricted(TENANT),
+        question: Question::Search(SearchQuestion {
+            query: "{ name = `page` } >> {}".into(),
+            window: 0..=u64::MAX,
+            options: AnswerOptions {
+                limit: 0,
+                ..AnswerOptions::default()
+            },
+        }),
+        dedicated: Arc::default(),
+        apart: Default::default(),
+    });
+    let (querier, mut found) = (
+        Querier::new(Rc::new(Bucket::read()?), QuerierCaches::new(0)),
+        0,
+    );
+    for range in borders.windows(2) {
+        let own = LiveTraces::EndingIn(range[0]..range[1]);
+        match querier
+            .run_live(&job, &live, Some(&own))
+            .await?
+            .partial
+            .found
+        {
+            JobOutput::Traces(traces) => found += traces.len(),
+            _ => return Err("a search found no traces".into()),
+        }
+    }
+    Ok((found, reads.get()))
+}
+
+#[test]
+fn a_common_needle_that_the_newest_records_lack_costs_few_reads() {
+    simulate(|| async {
+        for fits in [1, 2] {
+            let (found, reads) = search(|_| "page", &[0, RECORDS], fits).await?;
+            assert_eq!(found, 800);
+            assert!(reads <= RECORDS + RECORDS / 20, "{reads}");
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_needle_that_is_common_at_times_finds_each_trace_once() {
+    simulate(|| async {
+        let root = |trace| match trace % 400 >= 200 || trace % 4 == 0 {
+            true => "page",
+            false => "health",
+        };
+        for borders in [&[0, RECORDS][..], &[0, 151, 295, RECORDS]] {
+            assert_eq!(search(root, borders, 2).await?.0, 500);
+        }
+        Ok(())
+    });
+}
