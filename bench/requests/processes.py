@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import atexit
+import functools
 import itertools
 import json
 import os
@@ -98,6 +99,16 @@ def start_kafka(home: str) -> str:
     return f"127.0.0.1:{port}"
 
 
+@functools.cache
+def without_result_cache(binary: str) -> Config:
+    """Settings with which a repeated query does its work again. Empty for a binary that does not know the key."""
+    settings: Config = {"query_frontend": {"result_cache": False}}
+    with open(f"{FOLDER}/no-result-cache.yaml", "w") as file:
+        json.dump(settings, file)
+    verify = [os.path.abspath(binary), f"-config.overlay={file.name}", "-config.verify=true"]
+    return settings if subprocess.run(verify, cwd=FOLDER, capture_output=True, check=False).returncode == 0 else {}
+
+
 class Vivace:
     """One process with one shard. Its name is its access key."""
 
@@ -117,7 +128,7 @@ class Vivace:
             "metrics_generator": {"storage": {"path": f"{data}/generator"}},
         }
         with open(f"{data}.yaml", "w") as file:
-            json.dump(merged(own, config), file)
+            json.dump(merged(merged(own, without_result_cache(binary)), config), file)
         self.process = launch(name, [os.path.abspath(binary), f"-config.file={data}.yaml"])
 
     def call(self, path: str, tenant: str = "none", body: bytes | None = None, port: int | None = None) -> tuple[int, str]:

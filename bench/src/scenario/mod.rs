@@ -19,6 +19,7 @@ mod options;
 mod queries;
 mod receivers;
 mod response;
+mod result_cache;
 mod results;
 mod sampling;
 mod scale;

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use super::Error;
 use super::connection::Connection;
 use super::options::Options;
+use super::result_cache::disabling_flag;
 use crate::load::Samples;
 
 /// How long a server may take until it is ready; replays take their time.
@@ -245,12 +246,14 @@ impl Server {
             .append(true)
             .open(own.log())
             .map_err(Error::io("log"))?;
+        let no_cache = disabling_flag(&program, own.folder.path())?;
         let started = Instant::now();
         let child = Command::new(&program)
             .arg(format!(
                 "-config.file={}",
                 own.folder.path().join("vivace.yaml").display()
             ))
+            .args(no_cache)
             .current_dir(own.folder.path())
             .stdin(Stdio::null())
             .stdout(log.try_clone().map_err(Error::io("log"))?)

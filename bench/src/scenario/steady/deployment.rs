@@ -9,6 +9,7 @@ use super::options::Layout;
 use super::processes::Processes;
 use crate::load::Samples;
 use crate::scenario::connection::Connection;
+use crate::scenario::result_cache::disabling_flag;
 use crate::scenario::server::probe;
 use crate::scenario::{Error, Options, Server, Setup};
 
@@ -55,6 +56,7 @@ impl Member {
         let config = processes.write(&format!("{}.yaml", place.name), &cluster.yaml(place))?;
         let mut command = Command::new(program);
         command.arg(format!("-config.file={}", config.display()));
+        command.args(disabling_flag(program, processes.folder())?);
         Ok(Self {
             target: place.target,
             pid: processes.spawn(&place.name, &mut command)?,
