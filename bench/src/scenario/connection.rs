@@ -2,12 +2,13 @@
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::Error;
 
 /// How long an answer may take.
 const ANSWER_MAX: Duration = Duration::from_secs(120);
+const POLL_EVERY: Duration = Duration::from_micros(500);
 /// Bytes of an answer, of its head, and of one line of that.
 const ANSWER_BYTES_MAX: u64 = 256 << 20;
 const HEAD_LINES_MAX: usize = 100;
@@ -72,7 +73,7 @@ impl Connection {
 
     /// Status and body.
     pub fn get(&mut self, path: &str) -> Result<(u16, Vec<u8>), Error> {
-        self.request("GET", path, "", &[])
+        self.request("GET", path, "", &[], None)
     }
 
     /// The body of a 200. Any other status is an error.
@@ -89,7 +90,21 @@ impl Connection {
     /// Status and body of the answer to a body of this type.
     pub fn post(&mut self, path: &str, kind: &str, body: &[u8]) -> Result<(u16, Vec<u8>), Error> {
         let headers = format!("Content-Type: {kind}\r\n{}", self.encoding);
-        self.request("POST", path, &headers, body)
+        self.request("POST", path, &headers, body, None)
+    }
+
+    /// Posts no bytes, and expects a 200. Calls `waiting` before each look for the answer.
+    pub fn post_empty(
+        &mut self,
+        path: &str,
+        kind: &str,
+        waiting: &mut dyn FnMut(),
+    ) -> Result<(), Error> {
+        let headers = format!("Content-Type: {kind}\r\n");
+        match self.request("POST", path, &headers, &[], Some(waiting))? {
+            (200, _) => Ok(()),
+            (status, _) => Err(Error::Failed(format!("{path}: {status}"))),
+        }
     }
 
     fn request(
@@ -98,6 +113,7 @@ impl Connection {
         path: &str,
         headers: &str,
         body: &[u8],
+        waiting: Option<&mut dyn FnMut()>,
     ) -> Result<(u16, Vec<u8>), Error> {
         let (prefix, address, authorization) = (&self.prefix, self.address, &self.authorization);
         let what = format!("{method} http://{address}{prefix}{path}");
@@ -108,14 +124,18 @@ impl Connection {
         )
         .into_bytes();
         head.extend_from_slice(body);
-        let answer = self.exchange(&head);
+        let answer = self.exchange(&head, waiting);
         if answer.is_err() {
             self.stream = None;
         }
         answer.map_err(Error::io(what))
     }
 
-    fn exchange(&mut self, request: &[u8]) -> std::io::Result<(u16, Vec<u8>)> {
+    fn exchange(
+        &mut self,
+        request: &[u8],
+        waiting: Option<&mut dyn FnMut()>,
+    ) -> std::io::Result<(u16, Vec<u8>)> {
         let mut stream = match self.stream.take() {
             Some(stream) => stream,
             None => {
@@ -126,6 +146,9 @@ impl Connection {
             }
         };
         stream.get_mut().write_all(request)?;
+        if let Some(waiting) = waiting {
+            poll(stream.get_ref(), waiting)?;
+        }
         let (status, length, keep) = read_head(&mut stream)?;
         let body = read_body(&mut stream, &length)?;
         if keep && length != Length::UntilClosed {
@@ -133,6 +156,22 @@ impl Connection {
         }
         Ok((status, body))
     }
+}
+
+/// Until there is something to read.
+fn poll(stream: &TcpStream, waiting: &mut dyn FnMut()) -> std::io::Result<()> {
+    let began = Instant::now();
+    stream.set_nonblocking(true)?;
+    while began.elapsed() < ANSWER_MAX {
+        waiting();
+        match stream.peek(&mut [0]) {
+            Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => {
+                std::thread::sleep(POLL_EVERY)
+            }
+            _ => return stream.set_nonblocking(false),
+        }
+    }
+    Err(std::io::ErrorKind::TimedOut.into())
 }
 
 fn broken(what: &str) -> std::io::Error {

@@ -6,6 +6,7 @@ mod cluster;
 mod connection;
 mod cores;
 mod cpu;
+mod crowd;
 mod everyday;
 mod explorer;
 mod fair;
@@ -35,6 +36,7 @@ mod whole_traces;
 use thiserror::Error;
 
 pub use cores::CoresOptions;
+pub use crowd::CrowdPart;
 pub use machine::Machine;
 pub use options::{Options, Scenario};
 pub use results::{deciding, rewrite};
@@ -117,6 +119,7 @@ fn summaries_of(scenario: Scenario, options: &Options) -> Result<Vec<Summary>, E
         Scenario::Receivers => times(3, &receivers::receivers),
         Scenario::Gateway => times(3, &gateway::gateway),
         Scenario::SmallTenants => times(3, &small_tenants::small_tenants),
+        Scenario::Crowd => times(1, &crowd::crowd),
         Scenario::Explorer => times(1, &|_| explorer::explorer()),
         Scenario::Steady => repeated(1, &steady::steady),
         Scenario::Cores => repeated(1, &cores::cores),

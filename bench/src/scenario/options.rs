@@ -8,6 +8,7 @@ use clap::{Parser, ValueEnum};
 use super::Error;
 use super::cluster::kafka_home;
 use super::cores::CoresOptions;
+use super::crowd::CrowdPart;
 use super::scale::ScaleOptions;
 use super::server::{External, sibling};
 use super::steady::SteadyOptions;
@@ -59,6 +60,8 @@ pub enum Scenario {
     Scale,
     /// Queries over whole traces in a day of millions of traces, within a memory limit. Runs only when it is named.
     WholeTraces,
+    /// Twenty people open their dashboards at once. Runs only when it is named.
+    Crowd,
     /// Thousands of tenants with three spans each: bytes in the bucket, lines of /metrics and memory.
     SmallTenants,
     /// The web page in Chromium, with traces of up to 50,000 spans. Runs only when it is named.
@@ -80,7 +83,7 @@ pub struct Options {
     /// Only these (comma-separated); all if not given.
     #[arg(long, value_enum, value_delimiter = ',')]
     pub only: Vec<Scenario>,
-    /// Times that each scenario is run [default: 3; 1 for steady, cores, scale, storage, queries, cut-traces and explorer].
+    /// Times that each scenario is run [default: 3; 1 for steady, cores, scale, storage, queries, cut-traces, crowd and explorer].
     #[arg(long)]
     pub repeat: Option<usize>,
     /// Seconds measured in each ingest scenario.
@@ -122,10 +125,18 @@ pub struct Options {
     /// Blocks of the many-blocks scenario.
     #[arg(long, default_value_t = 1_000)]
     pub many_blocks: u64,
+    /// Parts of the crowd scenario (comma-separated).
+    #[arg(
+        long,
+        value_enum,
+        value_delimiter = ',',
+        default_value = "pages,cache,exports,live"
+    )]
+    pub crowd_parts: Vec<CrowdPart>,
     /// Tenants of the small-tenants scenario.
     #[arg(long, default_value_t = 2_000, value_parser = clap::value_parser!(u64).range(1..))]
     pub tenants: u64,
-    /// The vivace binary that steady, cores, everyday, scale, whole-traces and small-tenants measure [default: the one beside this program].
+    /// The vivace binary that steady, cores, everyday, scale, whole-traces, crowd and small-tenants measure [default: the one beside this program].
     #[arg(long)]
     pub binary: Option<PathBuf>,
     /// A vivace binary that steady, cores, everyday and scale compare with.
@@ -260,6 +271,7 @@ impl Options {
             | Scenario::Steady
             | Scenario::Cores
             | Scenario::Scale
+            | Scenario::Crowd
             | Scenario::WholeTraces => false,
             Scenario::Cluster => kafka_home(self).is_ok(),
             _ => true,
@@ -288,6 +300,7 @@ impl Options {
             Scenario::Steady,
             Scenario::Scale,
             Scenario::WholeTraces,
+            Scenario::Crowd,
             Scenario::SmallTenants,
         ];
         let possible = |scenario: &Scenario| self.external().is_none() || !own.contains(scenario);

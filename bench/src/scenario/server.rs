@@ -58,6 +58,8 @@ pub struct Setup {
     pub bucket: Option<PathBuf>,
     /// The data folder stays small, so its removal is not waited for.
     pub skips_settling: bool,
+    /// `query_frontend.result_cache` stays on.
+    pub caches_results: bool,
 }
 
 /// A bucket of an S3 server without TLS.
@@ -121,6 +123,7 @@ struct Own {
     bucket: PathBuf,
     http: SocketAddr,
     grpc: SocketAddr,
+    caches_results: bool,
     child: Option<Child>,
 }
 
@@ -160,7 +163,7 @@ impl Server {
             pid: 0,
             bucket: None,
         };
-        let server = Self {
+        let mut server = Self {
             at,
             own: Some(Own {
                 program: setup.program.clone(),
@@ -171,6 +174,7 @@ impl Server {
                 },
                 http,
                 grpc,
+                caches_results: setup.caches_results,
                 child: None,
             }),
         };
@@ -189,15 +193,17 @@ impl Server {
         self.restart().map(drop)
     }
 
-    fn configure(&self, options: &Options, setup: &Setup) -> Result<(), Error> {
-        let Some(own) = &self.own else {
+    /// Takes effect at its next start.
+    pub(super) fn configure(&mut self, options: &Options, setup: &Setup) -> Result<(), Error> {
+        let Some(own) = &mut self.own else {
             return Err(Error::Failed(
                 "only a server of our own can be configured".into(),
             ));
         };
+        own.caches_results = setup.caches_results;
         let Own {
             folder, http, grpc, ..
-        } = own;
+        } = &*own;
         let (otlp_http, otlp_grpc) = (self.at.otlp_http, self.at.otlp_grpc);
         let data = folder.path().display();
         let shards = options.shards;
@@ -253,7 +259,7 @@ impl Server {
                 "-config.file={}",
                 own.folder.path().join("vivace.yaml").display()
             ))
-            .args(no_cache)
+            .args(no_cache.filter(|_| !own.caches_results))
             .current_dir(own.folder.path())
             .stdin(Stdio::null())
             .stdout(log.try_clone().map_err(Error::io("log"))?)

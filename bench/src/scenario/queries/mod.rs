@@ -94,7 +94,7 @@ pub fn queries(options: &Options) -> Result<Vec<Summary>, Error> {
 }
 
 /// One partition, so that a section of the log is one block; and sections that end when nothing comes any more, or at this size (0: none).
-fn filling(section_bytes: u64) -> String {
+pub fn filling(section_bytes: u64) -> String {
     let most = match section_bytes {
         0 => NO_LIMIT,
         bytes => bytes,
@@ -227,7 +227,7 @@ pub fn fill_all(options: &Options, otlp: &str, spans: u64) -> Result<u64, Error>
     Ok(part.spans())
 }
 
-fn wait_for_blocks(server: &Server) -> Result<(), Error> {
+pub fn wait_for_blocks(server: &Server) -> Result<(), Error> {
     let started = Instant::now();
     while started.elapsed() < BLOCK_MAX {
         match server.samples()?.all_in_blocks() {

@@ -360,6 +360,22 @@ pub const FAMILIES: &[Family] = &[
         ],
     },
     Family {
+        title: "Crowd",
+        scenarios: &[Scenario::Crowd],
+        figures: &[
+            "failed panels of 480",
+            "CPU at once to one after the other",
+            "last answer, s",
+            "median answer to the last",
+            "peak RSS, MiB",
+            "p99, ms",
+            "CPU of 20 equal pages to one",
+            "CPU a step later to the first",
+            "shard's CPU while an export waits, ms",
+            "`>>`, 2.4 to 0.6 million live spans",
+        ],
+    },
+    Family {
         title: "Web page",
         scenarios: &[Scenario::Explorer],
         figures: &[

@@ -52,7 +52,7 @@ impl Place {
 }
 
 /// Names, targets and zones. The first has a live store.
-fn members(options: &Options, layout: Layout) -> Vec<(String, &'static str, String)> {
+fn members(options: &Options, layout: Layout, phase: Phase) -> Vec<(String, &'static str, String)> {
     let steady = &options.steady;
     let plain = |target: &'static str, n: u64| (format!("{target}-{n}"), target, String::new());
     if layout == Layout::Replicas {
@@ -60,6 +60,11 @@ fn members(options: &Options, layout: Layout) -> Vec<(String, &'static str, Stri
     }
     let live_store = |zone: String, n: u64| (format!("live-store-{zone}-{n}"), LIVE_STORE, zone);
     let mut members = Vec::new();
+    if phase == Phase::Live {
+        members.push(live_store("a".into(), 0));
+        members.extend(["querier", FRONTEND, "distributor"].map(|target| plain(target, 0)));
+        return members;
+    }
     for partition in 0..steady.steady_partitions {
         let zones = ('a'..='z').take(steady.steady_zones as usize);
         members.extend(zones.map(|zone| live_store(zone.into(), partition)));
@@ -97,7 +102,7 @@ impl Cluster {
         kafka: SocketAddr,
         phase: Phase,
     ) -> Result<Self, Error> {
-        let members = members(options, layout);
+        let members = members(options, layout, phase);
         let ports = some_free_ports(4 * members.len())?;
         let places = members.into_iter().zip(ports.chunks_exact(4));
         let places = places.map(|(member, ports)| Place::new(member, ports));
@@ -145,7 +150,7 @@ impl Cluster {
         let folder = self.folder.display();
         // With their defaults, the last spans would wait over ten minutes for their first merge.
         let (cycle, poll, backoff) = match self.phase {
-            Phase::Searches => ("", "", ""),
+            Phase::Searches | Phase::Live => ("", "", ""),
             Phase::Ingest => (
                 "consume_cycle_duration: 60s, ",
                 "blocklist_poll: 5s, ",

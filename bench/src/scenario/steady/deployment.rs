@@ -28,6 +28,8 @@ pub const KEEP_COMPACTED: &str = "compaction: {compacted_block_retention: 24h}";
 pub enum Phase {
     Searches,
     Ingest,
+    /// One live store, and nothing that makes blocks.
+    Live,
 }
 
 impl Phase {
@@ -35,6 +37,7 @@ impl Phase {
         match self {
             Self::Searches => "searches",
             Self::Ingest => "ingest",
+            Self::Live => "live",
         }
     }
 }

@@ -16,14 +16,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::ScopedJoinHandle;
 use std::time::{Duration, Instant};
 
-use self::broker::Broker;
+pub(super) use self::broker::Broker;
 use self::cost::{AMPLIFICATION, BLOCKS_CPU, CPU, Meter, PEAK_RSS, micros};
-use self::deployment::{Deployment, Phase};
+pub(super) use self::deployment::{Deployment, Phase};
+use self::options::LAST_MERGES;
+pub(super) use self::options::Layout;
 pub use self::options::SteadyOptions;
-use self::options::{LAST_MERGES, Layout};
 pub(super) use self::searches::counted;
 use self::searches::{ALL_SEARCHES, Asked, count};
 use self::traffic::Traffic;
+pub(super) use self::whole_traces::DESCENDANTS;
 use super::cluster::{look, taken_in};
 use super::connection::Connection;
 use super::summary::{Aim, Measured, beside_baseline, quantile};
@@ -88,7 +90,7 @@ pub fn steady(options: &Options) -> Result<Vec<Summary>, Error> {
 }
 
 /// What a thread has returned.
-fn joined<T>(thread: ScopedJoinHandle<'_, Result<T, Error>>) -> Result<T, Error> {
+pub(super) fn joined<T>(thread: ScopedJoinHandle<'_, Result<T, Error>>) -> Result<T, Error> {
     let outcome = thread.join();
     outcome.unwrap_or_else(|_| Err(Error::Failed("a thread has panicked".into())))
 }

@@ -16,7 +16,7 @@ use crate::scenario::summary::{Measured, median};
 pub const WHOLE_RUNS: u64 = 3;
 
 /// Every trace starts in the frontend, so this counts all spans but the roots.
-const DESCENDANTS: &str = r#"{ resource.service.name = "frontend" } >> {} | count_over_time()"#;
+pub const DESCENDANTS: &str = r#"{ resource.service.name = "frontend" } >> {} | count_over_time()"#;
 
 /// What one deployment has answered.
 #[derive(Default)]
