@@ -1196,6 +1196,27 @@ paths:
       responses:
         "200": {description: The jobs., content: {application/json: {schema: {$ref: "#/components/schemas/SchedulerStatus"}}, text/html: *plain, text/plain: *plain}}
         <<: *gateErrors
+  /status/queries:
+    get:
+      operationId: listQueries
+      summary: List the running and waiting queries of this query frontend, oldest first
+      tags: [status]
+      security: *operator
+      parameters: [{$ref: "#/components/parameters/acceptJson"}]
+      responses:
+        "200": {description: The queries., content: {application/json: {schema: {$ref: "#/components/schemas/Queries"}}, text/plain: *plain}}
+        <<: *gateErrors
+  /status/queries/{id}:
+    delete:
+      operationId: cancelQuery
+      summary: Cancel a query. Its client gets the status 499
+      tags: [status]
+      security: *operator
+      parameters: [{name: id, in: path, required: true, schema: *string}]
+      responses:
+        "204": {description: The query is canceled.}
+        "404": {description: "The query has ended, or runs in another query frontend.", content: {text/plain: *plain}}
+        <<: *gateErrors
   /status/overrides:
     get:
       operationId: listTenantsWithOverrides
@@ -1356,7 +1377,7 @@ components:
       headers: &errorKind
         X-Vivace-Error:
           description: The kind of a query's error.
-          schema: {type: string, enum: [invalid, too_large, busy, unavailable, upgrading, timeout, incomplete, corrupt, failed, not_found, unsupported]}
+          schema: {type: string, enum: [invalid, too_large, busy, unavailable, upgrading, timeout, incomplete, corrupt, failed, not_found, unsupported, canceled]}
       content: *text
     Unauthenticated: {description: "The credential is missing or invalid, or no tenant is named.", content: *text}
     Forbidden: {description: The credential lacks the scope or the tenant., content: *text}
@@ -2382,6 +2403,29 @@ components:
             properties: {id: *string, tenant: *string, type: *string, state: *string, worker: *string, failures: *integer, error: *string}
         backlog: {type: array, items: {type: object, properties: {tenant: *string, blocks: *integer, bytes: *integer, oldestSeconds: *integer}}}
         redactions: {type: array, items: {type: object, properties: {tenant: *string, batch: *string, state: *string, waitingFor: *string}}}
+    Queries:
+      type: object
+      required: [queries]
+      properties:
+        queries:
+          type: array
+          items:
+            type: object
+            properties:
+              id: *string
+              state: {type: string, enum: [running, queued, limited, waiting_for_memory, waiting_for_client, waiting_for_equal_query]}
+              tenant: *string
+              principal: *string
+              operation: {type: string, enum: [search, metadata, metrics]}
+              query: {type: string, description: "Its first 2,048 bytes."}
+              start: {type: integer, description: Unix seconds.}
+              end: {type: integer, description: Unix seconds.}
+              ageSeconds: *number
+              cpuSeconds: *number
+              completedJobs: *integer
+              inspectedBytes: *integer
+              memoryBytes: *integer
+              restarts: *integer
     TenantsWithOverrides:
       type: object
       required: [tenants]

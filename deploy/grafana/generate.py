@@ -188,7 +188,7 @@ READ_PATH = Dashboard("Reads", "Queries, from the query frontend to live stores,
         Panel("Partial results", "reqps", "Responses with status 200 that lack a block or live data.", [or_zero(rate("vivace_query_frontend_partial_results_total", "missing"))]),
     ],
     "Jobs": [
-        Panel("Queued jobs", "short", "By tenant, in the fullest query frontend. Queries get 429 at max_outstanding_per_tenant.", [top(gauge("tempo_query_frontend_queue_length", "user", how="max"))]),
+        Panel("Queued jobs", "short", "By tenant, in the fullest query frontend. A query that has not begun counts as one job.", [top(gauge("tempo_query_frontend_queue_length", "user", how="max"))]),
         Panel("Time in the queue", "s", "If it rises, add queriers.", latency("tempo_query_frontend_queue_duration_seconds")),
         Panel("Jobs per query", "short", "Long time ranges and many small blocks make many jobs.", [quantile(0.9, "tempo_query_frontend_jobs_per_query", "op")]),
         Panel("Queriers and live stores", "none", "The fewest that any query frontend or querier sees.", [
@@ -200,6 +200,13 @@ READ_PATH = Dashboard("Reads", "Queries, from the query frontend to live stores,
             rate("tempo_query_frontend_discarded_requests_total", name="queue full"),
             rate("tempo_live_store_lagged_requests_total", name="live store lagging"),
         ]),
+    ],
+    "Query load": [
+        Panel("Query CPU by tenant", "short", "Busy shards, for the ten busiest tenants. /status/queries lists and cancels their queries.", [top(rate("vivace_query_cpu_seconds_total", "tenant"))]),
+        Panel("Restarts for memory", "ops", "Queries that gave their memory to older ones. If this lasts, limit series or raise memory.limit.", [
+            or_zero(rate("vivace_query_restarts_total", name="restarts")),
+        ]),
+        Panel("Query memory", "bytes", "In the fullest process, without the block cache.", [gauge('vivace_memory_used_bytes{kind="query"}', name="queries", how="max")]),
     ],
     "Bucket and caches": [
         Panel("Read from blocks", "Bps", "By queriers, beyond their in-memory cache.", [rate("vivace_querier_backend_read_bytes_total", name="read")]),

@@ -35,7 +35,7 @@ mod throttle;
 
 pub use context::{driver_name, shard_count, shard_id};
 pub use exec::{
-    Class, Task, breathe, breathe_short, is_avoided, lull, next_shard, spawn, yield_now,
+    Class, Task, breathe, breathe_short, busy_time, is_avoided, lull, spawn, yield_now,
 };
 pub use throttle::SharedThrottle;
 

@@ -13,3 +13,6 @@ mod store;
 pub use api::routes;
 pub use gate::{Authenticator, has_credential};
 pub use gateway::Gateway;
+
+/// A response says in this header what its request has changed, for the audit log.
+pub const AUDIT_TARGET_HEADER: &str = "x-vivace-audit-target";

@@ -4,6 +4,7 @@ use vivace_protocol::internal::Partial;
 use vivace_shards::memory::{Charge, Kind, charge};
 
 use crate::QuerierError;
+use crate::TraceSourceError;
 
 /// What a job has found, and the memory that it takes on the shard which has found it.
 pub struct JobAnswer {
@@ -37,4 +38,19 @@ impl FoundMemory {
             .try_grow(bytes as u64)
             .map_err(QuerierError::of_results)
     }
+}
+
+/// Encodes, decodes or sorts a result of so many bytes: beside the shard, if that would take more than a few time slices.
+pub async fn offload_if_large<T: Send + 'static>(
+    bytes: usize,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, TraceSourceError> {
+    const BYTES_ON_THE_SHARD: usize = 1 << 20;
+    if bytes <= BYTES_ON_THE_SHARD {
+        return Ok(work());
+    }
+    let result = vivace_shards::side::blocking(work).await;
+    result.map_err(|error| {
+        TraceSourceError::Unavailable(format!("failed to process the query results: {error}"))
+    })
 }

@@ -11,7 +11,7 @@ use vivace_shards::peer::AskError;
 use crate::{LiveStoreError, QuerierError};
 
 /// A lookup that failed.
-#[derive(Debug, Error)]
+#[derive(Clone, Debug, Error)]
 pub enum TraceSourceError {
     /// The stores have no room or time for this now.
     #[error("{0}")]
@@ -72,6 +72,11 @@ impl TraceSourceError {
             Self::Unsupported(_) => "upgrading",
             Self::Failed(_) => "failed",
         }
+    }
+
+    /// Whether other requests have the memory or the queue that this one needs.
+    pub fn is_busy(&self) -> bool {
+        matches!(self, Self::Busy(_))
     }
 
     /// Whether the same request may succeed later.

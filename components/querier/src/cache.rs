@@ -3,11 +3,13 @@
 
 use std::hash::Hash;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use futures_util::lock::Mutex;
 use quick_cache::sync::Cache;
 use quick_cache::{OptionsBuilder, Weighter};
 use uuid::Uuid;
+use vivace_admission::Scheduler;
 use vivace_block::BlockMeta;
 use vivace_block::bloom::BloomShard;
 use vivace_block_reader::{KeptPage, KeptPages, OpenBlock};
@@ -16,9 +18,10 @@ use vivace_model::TraceId;
 
 use crate::limits::{
     CACHE_PART_BYTES, COMPARED_PAIRS, FILTER_EIGHTHS, ID_EIGHTHS, ID_HOT_SHARE, ITEM_BYTES,
-    PART_EIGHTHS, PART_HOT_SHARE, TIMED_BLOCKS,
+    PART_EIGHTHS, PART_HOT_SHARE, RESULT_EIGHTHS, TIMED_BLOCKS,
 };
-use crate::query::{Derived, OpenChunks};
+use crate::query::Derived;
+use crate::results::ResultCache;
 use crate::sidecar::{Cached, SidecarPart};
 use crate::skeleton::SkeletonCache;
 
@@ -168,7 +171,7 @@ impl KeptPages for BlockPages<'_> {
 }
 
 /// An item has to fit into one of the parts that are locked apart, so their number follows the bytes and not the CPUs.
-fn cache<K: Eq + Hash, V: Clone, W: Weighter<K, V> + Clone>(
+pub(crate) fn cache<K: Eq + Hash, V: Clone, W: Weighter<K, V> + Clone>(
     bytes: u64,
     hot_share: f64,
     weighter: W,
@@ -204,7 +207,9 @@ pub struct QuerierCaches {
     pub(crate) times: Cache<BlockKey, (u64, u64)>,
     /// Not part of `bytes`: each skeleton is charged to a shard while it is there.
     pub(crate) skeletons: SkeletonCache,
-    pub(crate) open_chunks: Arc<OpenChunks>,
+    pub(crate) results: ResultCache,
+    pub scheduler: Arc<Scheduler>,
+    pub(crate) chunk_bytes_per_span: Arc<AtomicU64>,
     /// Held while a large row is decoded.
     pub(crate) large_row: Mutex<()>,
     bytes: u64,
@@ -226,7 +231,9 @@ impl QuerierCaches {
             contained: Cache::new(COMPARED_PAIRS),
             times: Cache::new(TIMED_BLOCKS),
             skeletons: SkeletonCache::default(),
-            open_chunks: Arc::default(),
+            results: ResultCache::new(bytes / 8 * RESULT_EIGHTHS),
+            scheduler: Arc::default(),
+            chunk_bytes_per_span: Arc::default(),
             large_row: Mutex::new(()),
             bytes,
         })
@@ -241,6 +248,15 @@ impl QuerierCaches {
         self.ids.contains_key(&(Arc::clone(tenant), meta.block_id))
     }
 
+    /// Takes the bytes that cached results use from bloom filters and columns, half from each.
+    pub(crate) fn make_room_for_results(&self) {
+        let (eighth, half) = (self.bytes / 8, self.results.bytes() / 2);
+        self.filters
+            .set_capacity((eighth * FILTER_EIGHTHS).saturating_sub(half));
+        self.parts
+            .set_capacity((eighth * PART_EIGHTHS).saturating_sub(half));
+    }
+
     /// What they may hold.
     pub fn bytes(&self) -> u64 {
         self.bytes
@@ -248,7 +264,7 @@ impl QuerierCaches {
 
     /// What they hold.
     pub fn used(&self) -> u64 {
-        let rest = self.ids.weight() + self.parts.weight();
+        let rest = self.ids.weight() + self.parts.weight() + self.results.bytes();
         self.filters.weight() + self.blocks.weight() + rest
     }
 }

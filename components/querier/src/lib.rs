@@ -7,6 +7,7 @@ mod lookup;
 mod metrics;
 mod query;
 mod requests;
+mod results;
 pub mod runs;
 mod sidecar;
 mod skeleton;
@@ -16,12 +17,13 @@ mod trace_index;
 pub use cache::QuerierCaches;
 pub use lookup::Querier;
 pub use query::{
-    Overlap, QueryPlan, ScanUnit, TenantView, TraceIdReader, job_shards, matching_spans, run_job,
-    run_live_job,
+    Overlap, QueryPlan, ScanUnit, TenantView, TraceIdReader, matching_spans, run_job, run_live_job,
 };
 pub use requests::{QueryOperation, RequestMetrics, RequestTimer};
+pub use results::{CachedResult, ResultKey, SharedOutcome, SharedRun};
 pub use sidecar::Sidecar;
 pub use skeleton::{BuiltSkeleton, Collector, Picker, Place, SkeletonBuild};
 pub use source::{BlockSource, ObjectPart};
+pub use vivace_admission::job_shards;
 pub use vivace_block_reader::limits::REQUEST_BYTES;
 pub use vivace_messages::{FoundMemory, JobAnswer, ObjectReadError, QuerierError as Error};

@@ -46,6 +46,11 @@ pub const ID_EIGHTHS: u64 = 1;
 /// The same for decoded columns of blocks.
 pub const PART_EIGHTHS: u64 = 4;
 
+/// The most that results of jobs take from these, and one result: as a part of that, and in bytes.
+pub const RESULT_EIGHTHS: u64 = 2;
+pub const RESULT_PART: u64 = 8;
+pub const RESULT_BYTES: u64 = 16 << 20;
+
 /// Items that the caches are laid out for: some 100 KiB of filter, or 64 KiB of an opened block each.
 pub const ITEM_BYTES: u64 = 64 << 10;
 
@@ -75,9 +80,6 @@ pub const CHUNK_BYTES: usize = 256 << 20;
 
 /// The columns of a row group are not cached if one trace in it has texts of more than one in so many bytes of the memory budget.
 pub const UNSHARED_TRACE_SHARE: u64 = 8;
-
-/// Beyond two, a process runs jobs on one shard for so many bytes of its memory budget.
-pub const BYTES_PER_JOB_SHARD: u64 = 96 << 20;
 
 /// Taken for a chunk, by span, before any chunk has told what it needs.
 pub const BYTES_PER_SPAN_AT_FIRST: u64 = 100;

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use futures_util::lock::MutexGuard;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use uuid::Uuid;
+use vivace_admission::Scheduler;
 use vivace_block::BlockMeta;
 use vivace_block::bloom::{self, BloomShard};
 use vivace_block::keys::{self, BlockObject};
@@ -58,7 +59,10 @@ struct Inner {
 
 impl Querier {
     pub fn new(blocks: Rc<dyn BlockSource>, caches: Arc<QuerierCaches>) -> Self {
-        let gate = Gate::new(Arc::clone(&caches.open_chunks));
+        let gate = Gate::new(
+            Arc::clone(caches.scheduler.chunks()),
+            Arc::clone(&caches.chunk_bytes_per_span),
+        );
         Self::with_gate(blocks, caches, gate)
     }
 
@@ -222,6 +226,10 @@ impl Querier {
 
 /// What queries over all spans need.
 impl Querier {
+    pub fn scheduler(&self) -> &Arc<Scheduler> {
+        &self.inner.caches.scheduler
+    }
+
     pub(crate) fn caches(&self) -> &QuerierCaches {
         &self.inner.caches
     }

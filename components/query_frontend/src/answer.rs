@@ -4,13 +4,18 @@ use bytes::Bytes;
 use http::StatusCode;
 use prost::Message as _;
 use vivace_protocol::json::{MIN_LLM_BUDGET, to_json_llm_within};
+use vivace_protocol::tempopb::SearchResponse;
 use vivace_protocol::tempopb::TraceByIdResponse;
 use vivace_protocol::trace::{Combined, to_json_v1_pausing, to_json_v2_pausing};
+use vivace_shards::breathe;
 use vivace_shards::http::{Response, charged_bytes, response};
 use vivace_shards::memory::Charge;
 
 use crate::accept::Form;
+use crate::partial;
 use crate::query::first;
+use crate::run::{Progress, discard};
+use crate::stream::packets::encode_list;
 
 const JSON: &str = "application/json";
 const PROTOBUF: &str = "application/protobuf";
@@ -34,7 +39,7 @@ pub async fn v1(combined: Combined, form: Form) -> Response {
 }
 
 async fn json_v1(combined: &Combined) -> Vec<u8> {
-    to_json_v1_pausing(&combined.trace, vivace_shards::breathe)
+    to_json_v1_pausing(&combined.trace, breathe)
         .await
         .into_bytes()
 }
@@ -64,39 +69,84 @@ pub async fn v2(answer: TraceByIdResponse, form: Form, llm_budget: usize) -> Res
     let (kind, body) = match form {
         Form::Protobuf => (PROTOBUF, answer.encode_to_vec()),
         Form::Json => {
-            let text = to_json_v2_pausing(&answer, vivace_shards::breathe).await;
+            let text = to_json_v2_pausing(&answer, breathe).await;
             (JSON, text.into_bytes())
         }
         Form::Llm => {
-            let text = to_json_llm_within(&answer, llm_budget, vivace_shards::breathe).await;
+            let text = to_json_llm_within(&answer, llm_budget, breathe).await;
             (LLM_JSON, text.into_bytes())
         }
     };
     response::with_type(StatusCode::OK, kind, body)
 }
 
-/// A search, or names of tags: what is not protobuf is the same JSON.
-pub async fn plain<M: prost::Message>(
-    message: &M,
-    json: impl AsyncFn(&M) -> String,
-    form: Form,
-) -> Response {
-    let (kind, body) = body(message, json, form).await;
-    response::with_type(StatusCode::OK, kind, body)
+/// The answer to a scheduled query, ready to be sent.
+#[derive(Clone, Default)]
+pub struct Encoded {
+    pub content_type: &'static str,
+    /// The body of an HTTP response, or the last messages of a stream.
+    pub parts: Vec<Bytes>,
+    pub progress: Progress,
 }
 
-/// `plain`, charged until it is sent.
-pub async fn charged<M: prost::Message>(
-    message: &M,
-    json: impl AsyncFn(&M) -> String,
-    form: Form,
-    charge: Charge,
-) -> Response {
-    let (kind, body) = body(message, json, form).await;
-    response::with_type(StatusCode::OK, kind, bytes(body, charge))
+impl Encoded {
+    /// The body stays charged until it is sent.
+    pub fn new(
+        (content_type, body): (&'static str, Vec<u8>),
+        charge: Charge,
+        progress: Progress,
+    ) -> Self {
+        Self {
+            content_type,
+            parts: vec![bytes(body, charge)],
+            progress,
+        }
+    }
+
+    pub fn json(body: impl Into<Vec<u8>>, charge: Charge, progress: Progress) -> Self {
+        Self::new((JSON, body.into()), charge, progress)
+    }
+
+    /// Each message stays charged until it is sent.
+    pub fn messages(messages: Vec<Bytes>, mut charge: Charge, progress: Progress) -> Self {
+        let parts = messages.into_iter().map(|message| {
+            let own = charge.split(message.len() as u64);
+            bytes(message.into(), own)
+        });
+        Self {
+            content_type: PROTOBUF,
+            parts: parts.collect(),
+            progress,
+        }
+    }
+
+    pub fn into_response(mut self) -> Response {
+        let body = self.parts.pop().unwrap_or_default();
+        partial::marked(
+            response::with_type(StatusCode::OK, self.content_type, body),
+            &self.progress.gaps,
+        )
+    }
 }
 
-async fn body<M: prost::Message>(
+/// Returns the content type and the body of a search's response.
+pub async fn search(mut message: SearchResponse, form: Form) -> (&'static str, Vec<u8>) {
+    if form != Form::Protobuf {
+        let encoded = body(
+            &message,
+            async |message| vivace_protocol::json::search(message, breathe).await,
+            form,
+        )
+        .await;
+        discard(message.traces).await;
+        return encoded;
+    }
+    let mut encoded = encode_list(std::mem::take(&mut message.traces), &message, usize::MAX).await;
+    (PROTOBUF, encoded.pop().unwrap_or_default().into())
+}
+
+/// Returns the content type and the body of a response: what is not protobuf is the same JSON.
+pub async fn body<M: prost::Message>(
     message: &M,
     json: impl AsyncFn(&M) -> String,
     form: Form,
@@ -108,7 +158,7 @@ async fn body<M: prost::Message>(
     }
 }
 
-/// A metrics query: JSON, whatever was asked for. Charged until it is sent.
+/// JSON, whatever was asked for. Charged until it is sent.
 pub fn json(text: String, charge: Charge) -> Response {
     json_bytes(text.into_bytes(), charge)
 }
@@ -118,8 +168,8 @@ pub fn json_bytes(text: Vec<u8>, charge: Charge) -> Response {
     response::with_type(StatusCode::OK, JSON, bytes(text, charge))
 }
 
-/// Of what an answer took while it was made, its bytes are left.
+/// Of what an answer took while it was made, its bytes are left. Spare capacity is never written, so it is not resident.
 fn bytes(body: Vec<u8>, mut charge: Charge) -> Bytes {
-    charge.shrink_to(body.capacity() as u64);
+    charge.shrink_to(body.len() as u64);
     charged_bytes(body, charge)
 }

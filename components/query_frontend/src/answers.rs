@@ -11,23 +11,20 @@ use vivace_shards::breathe;
 use vivace_shards::http::Response;
 
 use crate::accept::{Form, form};
+use crate::answer::Encoded;
 use crate::api::Api;
 use crate::convert::{self, Ids};
 use crate::error::QueryError;
 use crate::execute::TagsOf;
-use crate::metrics::Op;
 use crate::pages::Paged;
-use crate::params::{
-    Page, RawMetrics, RawSearch, RawTags, SearchPlan, TagsPlan, What, check_tag_filter,
-};
+use crate::params::{Page, RawMetrics, RawSearch, RawTags, TagsPlan, What, check_tag_filter};
 use crate::query::Question;
 use crate::query_log::{self, QueryLog};
-use crate::run::{Progress, TenantTrace};
+use crate::run::{Progress, TenantTrace, discard};
+use crate::schedule::{Scheduled, Submission};
 use crate::source::tenant_label;
 use crate::stats::QueryStats;
 use crate::{answer, partial, query};
-
-type Answered = Result<(Response, Progress), QueryError>;
 
 /// The statistics of a response: without the reads of the bucket and the phases, unless the request asks for them.
 fn reported(question: &Question, progress: &Progress) -> Progress {
@@ -48,34 +45,38 @@ impl Api {
         let form = form(request.header("accept"));
         let work = async {
             let raw = RawSearch::from_pairs(pairs)?;
-            let plan = self.plan_search(callers, raw)?;
-            let running = self.metrics.begin(&joined, Op::Search);
-            let Paged {
-                traces,
-                next,
-                progress,
-                charge,
-            } = match plan.page {
-                Some(Page { after }) => {
-                    let page = self.anew(async || self.page(callers, &plan, after).await);
-                    page.await?
-                }
-                None => self.any_page(callers, &plan).await?,
+            let plan_search = || self.plan_search(callers, raw.clone());
+            let plan = plan_search()?;
+            let submission = Submission::search(&plan, Some(question.response_key("search")));
+            let attempt = async |query: &Scheduled<'_>| {
+                let plan = query.current_plan(&plan, plan_search)?;
+                let (
+                    Paged {
+                        traces,
+                        next,
+                        charge,
+                    },
+                    progress,
+                ) = match plan.page {
+                    Some(Page { after }) => self.page(query, &plan, after).await?,
+                    None => self.search(query, &plan).await?.finish().await?,
+                };
+                let (status, message) = self.search_status(question, form, &progress.gaps)?;
+                let message = SearchResponse {
+                    status,
+                    message,
+                    traces: self.traces(callers, &traces, plan.legacy).await,
+                    metrics: Some(convert::search_metrics(&reported(question, &progress))),
+                    next_cursor: next.map_or_else(String::new, |next| next.to_string()),
+                };
+                discard(traces).await;
+                Ok(Encoded::new(
+                    answer::search(message, form).await,
+                    charge,
+                    progress,
+                ))
             };
-            let (status, message) = self.search_status(question, form, &progress.gaps)?;
-            let message = SearchResponse {
-                status,
-                message,
-                traces: self.traces(callers, &traces, plan.legacy).await,
-                metrics: Some(convert::search_metrics(&reported(question, &progress))),
-                next_cursor: next.map_or_else(String::new, |next| next.to_string()),
-            };
-            drop(traces);
-            let json = async |message: &SearchResponse| json::search(message, breathe).await;
-            let response = answer::charged(&message, json, form, charge).await;
-            let objective = self.queries()?.config.search.objective;
-            running.complete(progress.cost.inspected_bytes, objective);
-            Ok((response, progress))
+            self.schedule(callers, submission, attempt).await
         };
         lines.end(self.in_time_of(true, work).await)
     }
@@ -91,22 +92,6 @@ impl Api {
         Ok(match form == Form::Json && is_strict {
             true => partial::status(&Gaps::default()),
             false => partial::status(gaps),
-        })
-    }
-
-    /// A search without an order, as a page that is the last.
-    async fn any_page(&self, callers: &[Caller], plan: &SearchPlan) -> Result<Paged, QueryError> {
-        let run = self.anew(async || {
-            let mut run = self.search(callers, plan).await?;
-            run.advance(None).await?;
-            Ok(run)
-        });
-        let run = run.await?;
-        Ok(Paged {
-            charge: run.charge_answer()?,
-            traces: run.answer(),
-            next: None,
-            progress: run.progress(),
         })
     }
 
@@ -154,28 +139,26 @@ impl Api {
         let work = async {
             let raw = RawMetrics::from_pairs(pairs, instant)?;
             let call = self.plan_metrics(callers, &raw)?;
-            let running = self.metrics.begin(&joined, Op::Metrics);
-            let run = self.anew(async || {
-                let mut run = self.metrics(callers, &call).await?;
-                run.advance(None).await?;
-                Ok(run)
-            });
-            let mut run = run.await?;
-            let progress = run.progress();
-            let (outcome, charge) = run.outcome().await?;
-            drop(run);
-            let text = if instant {
-                let message = convert::instant(&outcome, &reported(question, &progress));
-                drop(outcome);
-                json::query_instant(&message, breathe).await
-            } else {
-                let message = convert::range(&outcome, &reported(question, &progress)).await;
-                drop(outcome);
-                json::query_range(&message, breathe).await
+            let key = question.response_key(if instant { "instant" } else { "range" });
+            let attempt = async |query: &Scheduled<'_>| {
+                let call = query.current_plan(&call, || self.plan_metrics(callers, &raw))?;
+                let (outcome, charge, progress) =
+                    self.metrics(query, &call).await?.finish().await?;
+                let text = if instant {
+                    let message = convert::instant(outcome, &reported(question, &progress)).await;
+                    let text = json::query_instant(&message, breathe).await;
+                    discard(message.series).await;
+                    text
+                } else {
+                    let message = convert::range(outcome, &reported(question, &progress)).await;
+                    let text = json::query_range(&message, breathe).await;
+                    discard(message.series).await;
+                    text
+                };
+                Ok(Encoded::json(text, charge, progress))
             };
-            let objective = self.queries()?.config.metrics.objective;
-            running.complete(progress.cost.inspected_bytes, objective);
-            Ok((answer::json(text, charge), progress))
+            self.schedule(callers, Submission::metrics(text, &call, key), attempt)
+                .await
         };
         lines.end(self.in_time(work).await)
     }
@@ -196,25 +179,32 @@ impl Api {
             let raw = RawTags::from_pairs(pairs, name);
             let plan = self.plan_tags(callers, &raw, of)?;
             check_tag_filter(pairs)?;
-            let running = self.metrics.begin(&joined, Op::Metadata);
-            let run = self.anew(async || {
-                let mut run = self.tags(callers, &plan).await?;
+            let attempt = async |query: &Scheduled<'_>| {
+                let mut run = self.tags(query, &plan).await?;
                 run.advance(None).await?;
-                Ok(run)
-            });
-            let run = run.await?;
-            let progress = run.progress();
-            let found = known(&plan, run.answer());
-            drop(run);
-            let status = self.search_status(question, form, &progress.gaps)?;
-            let reported = reported(question, &progress);
-            let response = tags(&plan, of, &found, &reported, status, form).await;
-            let objective = self.queries()?.config.search.metadata_objective;
-            running.complete(progress.cost.inspected_bytes, objective);
-            Ok((response, progress))
+                let (progress, found) = (run.progress(), known(&plan, run.into_answer().await));
+
+                let status = self.search_status(question, form, &progress.gaps)?;
+                let (content_type, body) = tags(
+                    &plan,
+                    of,
+                    &found,
+                    &reported(question, &progress),
+                    status,
+                    form,
+                )
+                .await;
+                discard(found.values).await;
+                Ok(Encoded {
+                    content_type,
+                    parts: vec![body.into()],
+                    progress,
+                })
+            };
+            self.schedule(callers, Submission::tags(&raw, &plan), attempt)
+                .await
         };
-        let outcome: Answered = self.in_time_of(true, work).await;
-        lines.end(outcome)
+        lines.end(self.in_time_of(true, work).await)
     }
 }
 
@@ -238,7 +228,7 @@ async fn tags(
     progress: &Progress,
     (status, message): (i32, String),
     form: Form,
-) -> Response {
+) -> (&'static str, Vec<u8>) {
     let metrics = Some(convert::metadata_metrics(progress));
     let intrinsics = with_intrinsics(plan);
     match of {
@@ -249,7 +239,7 @@ async fn tags(
                 status,
                 message,
             };
-            answer::plain(
+            answer::body(
                 &message,
                 async |m| json::search_tags(m, breathe).await,
                 form,
@@ -263,7 +253,7 @@ async fn tags(
                 status,
                 message,
             };
-            answer::plain(
+            answer::body(
                 &message,
                 async |m| json::search_tags_v2(m, breathe).await,
                 form,
@@ -277,7 +267,7 @@ async fn tags(
                 status,
                 message,
             };
-            answer::plain(
+            answer::body(
                 &message,
                 async |m| json::search_tag_values(m, breathe).await,
                 form,
@@ -295,7 +285,7 @@ async fn tags(
                 Form::Llm => json::search_tag_values_llm(m, breathe).await,
                 _ => json::search_tag_values_v2(m, breathe).await,
             };
-            answer::plain(&message, json, form).await
+            answer::body(&message, json, form).await
         }
     }
 }

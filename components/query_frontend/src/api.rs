@@ -1,12 +1,15 @@
 //! What the query API is made of, and a request's way through it: tenant, deny list, endpoint, log line.
 
+use std::fmt::Display;
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use http::{HeaderName, StatusCode};
 use regex::Regex;
 use vivace_protocol::access::Grant;
 use vivace_protocol::internal::Caller;
+use vivace_shards::grpc::Status;
 use vivace_shards::http::response;
 use vivace_shards::http::{BodyError, RequestContext, Response};
 use vivace_shards::time::{Instant, timeout};
@@ -17,10 +20,12 @@ use crate::config::QueryConfig;
 use crate::error::{QueryError, add_missing_kind};
 use crate::external::External;
 use crate::jobs::QuerySource;
-use crate::limits::RUNNING_JOBS;
 use crate::metrics::{Metrics, Objective};
+use crate::params::BadParameter;
 use crate::query::{self, Question};
-use crate::run::Queue;
+use crate::query_log::{Messages, QueryLog};
+use crate::run::Progress;
+use crate::schedule::SharedQueryState;
 use crate::skeleton::SkeletonSource;
 use crate::source::{TraceSource, tenant_label};
 use crate::stats::QueryStats;
@@ -51,6 +56,7 @@ pub struct ApiDeps {
     pub is_sampled: Box<dyn Fn(&str) -> bool>,
     /// Another backend in which traces are looked up as well.
     pub external: Option<External>,
+    pub shared: SharedQueryState,
     /// Search, tags and metrics; None: only traces by id are served.
     pub queries: Option<QueryDeps>,
 }
@@ -68,20 +74,12 @@ pub(crate) struct Api {
     pub(crate) metrics: Metrics,
     /// Of traces by id.
     pub(crate) objective: Objective,
-    pub(crate) queue: Queue,
 }
 
 impl Api {
     pub(crate) fn new(deps: ApiDeps) -> Self {
         let metrics = Metrics::register(&deps.first_tenant);
-        let (running, outstanding) = match &deps.queries {
-            Some(QueryDeps { config, .. }) => {
-                (config.running_jobs, config.max_outstanding_per_tenant)
-            }
-            None => (RUNNING_JOBS, usize::MAX),
-        };
         Self {
-            queue: Queue::new(running, outstanding, metrics.queue.clone()),
             objective: Objective {
                 duration: deps.duration_slo,
                 bytes_per_second: deps.throughput_bytes_slo,
@@ -109,23 +107,73 @@ impl Api {
         };
         let pairs = query::pairs(url.split_once('?').map_or("", |(_, query)| query));
         let question = Question { request, pairs };
-        let stats = Rc::<QueryStats>::default();
-        let mut response = if self.deps.url_deny_list.iter().any(|one| one.is_match(&url)) {
-            let text = format!(
-                "Invalid request {url}. This query has been identified as one that destabilizes our system. Contact your system administrator for more information"
-            );
-            response::text(StatusCode::BAD_REQUEST, text)
-        } else {
-            stats.collect(answer(&question, callers)).await
+        let stats = QueryStats::of_request(&grant);
+        let log = |response: &Response| {
+            let slow_after = self.slow_after();
+            let is_due =
+                slow_after.is_zero() || (started.elapsed() >= slow_after && !stats.is_logged.get());
+            if is_due && tracing::enabled!(tracing::Level::INFO) {
+                self.log(&question.request, &url, callers, response, started, &stats);
+            }
         };
+        let unanswered = LogIfAbandoned(&log);
+        let mut response = match self.check_deny_list(&url) {
+            Ok(()) => stats.collect(answer(&question, callers)).await,
+            Err(error) => error.response(),
+        };
+        std::mem::forget(unanswered);
         add_missing_kind(&mut response);
-        let slow_after = self.slow_after();
-        let is_due =
-            slow_after.is_zero() || (started.elapsed() >= slow_after && !stats.is_logged.get());
-        if is_due && tracing::enabled!(tracing::Level::INFO) {
-            self.log(&question.request, &url, callers, &response, started);
-        }
+        log(&response);
         response
+    }
+
+    pub(crate) fn check_deny_list(&self, url: &str) -> Result<(), QueryError> {
+        if !self.deps.url_deny_list.iter().any(|one| one.is_match(url)) {
+            return Ok(());
+        }
+        let text = format!(
+            "Invalid request {url}. This query has been identified as one that destabilizes our system. Contact your system administrator for more information"
+        );
+        Err(BadParameter(text).into())
+    }
+
+    /// Checks a query that came over gRPC or Jaeger's API as the URL that it has in Tempo's HTTP API, without its unset parameters.
+    pub(crate) fn check_deny_list_as(
+        &self,
+        path: &str,
+        pairs: &[(&str, &dyn Display)],
+    ) -> Result<(), QueryError> {
+        if self.deps.url_deny_list.is_empty() {
+            return Ok(());
+        }
+        let pairs = pairs.iter().map(|(name, value)| (name, value.to_string()));
+        let pairs = pairs.filter(|(_, value)| !matches!(&**value, "" | "0" | "0s"));
+        let query = form_urlencoded::Serializer::new(String::new())
+            .extend_pairs(pairs)
+            .finish();
+        let url = format!("{}{path}?{query}", self.deps.prefix.trim_end_matches('/'));
+        let url = url.trim_end_matches('?');
+        // Clients encode a space in either way.
+        self.check_deny_list(url)?;
+        self.check_deny_list(&url.replace('+', "%20"))
+    }
+
+    /// Runs a gRPC call within its timeout, and logs it.
+    pub(crate) async fn serve_call(
+        &self,
+        grant: &Grant,
+        (messages, text): (Messages, &str),
+        is_search: bool,
+        work: LocalBoxFuture<'_, Result<Progress, QueryError>>,
+    ) -> Result<(), Status> {
+        let logged = async {
+            let tenant = tenant_label(&grant.callers);
+            let lines = QueryLog::begin(self.slow_after(), messages, &tenant, text);
+            let outcome = self.in_time_of(is_search, work).await;
+            lines.log(outcome.as_ref());
+            outcome.map(drop).map_err(|error| error.grpc())
+        };
+        QueryStats::of_request(grant).collect(logged).await
     }
 
     /// Only queries that take so long are logged, with one line each. Zero: all are, with Tempo's lines.
@@ -141,7 +189,11 @@ impl Api {
         callers: &[Caller],
         response: &Response,
         started: Instant,
+        stats: &QueryStats,
     ) {
+        // Jaeger's queries have no other line.
+        let cost =
+            Some(stats).filter(|stats| !stats.is_logged.get() && !stats.query.borrow().is_empty());
         let body = response.body().as_whole().map_or(&[][..], |bytes| bytes);
         let status = response.status();
         let is_error = status.is_client_error() || status.is_server_error();
@@ -160,6 +212,9 @@ impl Api {
             url,
             duration = %go_duration(started),
             response_size = body.len(),
+            slow_query = (cost.is_some() && !self.slow_after().is_zero()).then_some(true),
+            cpu_seconds = cost.map(|stats| stats.cpu_time.get().as_secs_f64()),
+            inspected_bytes = cost.map(QueryStats::inspected_bytes),
             status = status.as_u16(),
             error = error.as_deref(),
             named_fields = headers,
@@ -188,6 +243,15 @@ impl Api {
         };
         let outcome = timeout(bound, work).await;
         outcome.unwrap_or(Err(QueryError::Timeout))
+    }
+}
+
+/// Logs a request that is dropped because its client has left.
+struct LogIfAbandoned<'l>(&'l dyn Fn(&Response));
+
+impl Drop for LogIfAbandoned<'_> {
+    fn drop(&mut self) {
+        (self.0)(&QueryError::Gone.response());
     }
 }
 

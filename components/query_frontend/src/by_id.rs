@@ -150,7 +150,7 @@ impl Api {
             Err(_) if !v2 || form != accept::Form::Llm => 0,
             Err(why) => return Ok(response::text(StatusCode::BAD_REQUEST, why)),
         };
-        self.queue.admit(joined)?;
+        self.check_queue_enabled(joined)?;
         let running = self.metrics.begin(joined, Op::Traces);
         let found = self
             .find_pruned(callers, params, pruning.as_ref(), v2)

@@ -15,6 +15,7 @@ use vivace_shards::time::unix_nanos;
 use vivace_shards::{breathe, side};
 
 use crate::accept::{Form, form};
+use crate::answer::Encoded;
 use crate::api::Api;
 use crate::config::nanos;
 use crate::error::QueryError;
@@ -24,8 +25,9 @@ use crate::params::{CausesCall, plan_causes};
 use crate::query::{self, Question};
 use crate::query_log::{self, QueryLog};
 use crate::run::{Progress, no_memory};
+use crate::schedule::{Scheduled, Submission};
 use crate::source::{TraceSourceError, tenant_label};
-use crate::{answer, traced};
+use crate::traced;
 
 /// A side with more traces is sampled down to about as many.
 const MOST_TRACES: f64 = 200_000.0;
@@ -34,7 +36,7 @@ const PILOT_RATE: f64 = 1.0 / 64.0;
 /// Spans of a trace that ended within this time may still be on their way. SDKs export every 5 s.
 const SETTLING: Duration = Duration::from_secs(10);
 /// Larger summaries are merged and ranked beside the shard.
-const ROWS_ON_THE_SHARD: usize = 4096;
+const ROWS_ON_THE_SHARD: usize = 1024;
 /// Of the critical path, in a response for a language model.
 const ROWS_FOR_MODELS: usize = 10;
 const SECOND: u64 = 1_000_000_000;
@@ -166,35 +168,45 @@ impl Api {
         traced::asked(callers, text);
         let work = async {
             let config = &self.queries()?.config;
-            let bounds = self.search_bounds(callers)?;
-            let call = plan_causes(&question.pairs, config.search.max_query_bytes, bounds)?;
-            let running = self.metrics.begin(&joined, Op::Metrics);
-            let compared = self.anew(async || {
+            let plan = || {
+                Ok(plan_causes(
+                    &question.pairs,
+                    config.search.max_query_bytes,
+                    self.search_bounds(callers)?,
+                )?)
+            };
+            let call = plan()?;
+            let (CausesCall::Sides([_, traces]) | CausesCall::Auto(traces)) = &call;
+            let submission = Submission {
+                op: Op::Metrics,
+                text: format!("causes {}", traces.query).into(),
+                range: traces.window.clone(),
+                key: Some(question.response_key("causes")),
+            };
+            let attempt = async |query: &Scheduled<'_>| {
                 let mut progress = Progress::default();
                 let settled = unix_nanos().saturating_sub(nanos(SETTLING));
-                let found = match &call {
+                let mut found = match &*query.current_plan(&call, plan)? {
                     CausesCall::Sides(sides) => {
-                        self.rank_causes(callers, (sides, rank), settled, &mut progress)
-                            .await
+                        self.rank_causes(query, (sides, rank), settled, &mut progress)
+                            .await?
                     }
                     CausesCall::Auto(traces) => {
-                        self.rank_change(callers, traces, settled, &mut progress)
-                            .await
+                        self.rank_change(query, traces, settled, &mut progress)
+                            .await?
                     }
                 };
-                Ok((found?, progress))
-            });
-            let (mut found, progress) = compared.await?;
-            found.partial = (!progress.gaps.is_empty()).then(|| progress.gaps.to_string());
-            if form(question.request.header("accept")) == Form::Llm {
-                found.report.critical_path.truncate(ROWS_FOR_MODELS);
-            }
-            let body = serde_json::to_vec(&found);
-            let body = body.map_err(|error| TraceSourceError::Failed(error.to_string()))?;
-            let charge = try_charge(body.capacity() as u64, Kind::Query).map_err(no_memory)?;
-            count(found.report.status);
-            running.complete(progress.cost.inspected_bytes, config.metrics.objective);
-            Ok((answer::json_bytes(body, charge), progress))
+                found.partial = (!progress.gaps.is_empty()).then(|| progress.gaps.to_string());
+                if form(question.request.header("accept")) == Form::Llm {
+                    found.report.critical_path.truncate(ROWS_FOR_MODELS);
+                }
+                let body = serde_json::to_vec(&found);
+                let body = body.map_err(|error| TraceSourceError::Failed(error.to_string()))?;
+                let charge = try_charge(body.capacity() as u64, Kind::Query).map_err(no_memory)?;
+                count(found.report.status);
+                Ok(Encoded::json(body, charge, progress))
+            };
+            self.schedule(callers, submission, attempt).await
         };
         lines.end(self.in_time(work).await)
     }
@@ -202,7 +214,7 @@ impl Api {
     /// Looks for the change among stored traces only, so that the border to the samplers' recent ones is none.
     async fn rank_change(
         &self,
-        callers: &[Caller],
+        query: &Scheduled<'_>,
         traces: &TraceSelection,
         settled: u64,
         progress: &mut Progress,
@@ -212,7 +224,7 @@ impl Api {
             is_timeline: true,
             ..CausesQuestion::all(0..=0, settled)
         };
-        let Summarized { summary, charge } = self.summarize(callers, &question, progress).await?;
+        let Summarized { summary, charge } = self.summarize(query, &question, progress).await?;
         let (first, last) = traces.window.clone().into_inner();
         let first = summary
             .earliest_start()
@@ -230,7 +242,7 @@ impl Api {
         });
         let rank = if change.is_clear { rank } else { rank_at_guess };
         let mut answer = self
-            .rank_causes(callers, (&sides, rank), settled, progress)
+            .rank_causes(query, (&sides, rank), settled, progress)
             .await?;
         match answer.report.status {
             Status::Changed => answer.add_change(change),
@@ -242,7 +254,7 @@ impl Api {
 
     async fn rank_causes(
         &self,
-        callers: &[Caller],
+        query: &Scheduled<'_>,
         ([baseline, observed], rank): (&[TraceSelection; 2], Rank),
         settled: u64,
         progress: &mut Progress,
@@ -256,10 +268,10 @@ impl Api {
             sample_rate: 1.0,
             is_timeline: false,
         };
-        let of_observed = self.sampled(callers, question(observed, None), progress);
+        let of_observed = self.sampled(query, question(observed, None), progress);
         let (after, sample_rate) = of_observed.await?;
         let of_baseline = question(baseline, overlaps.then_some(observed));
-        let of_baseline = self.sampled(callers, of_baseline, progress);
+        let of_baseline = self.sampled(query, of_baseline, progress);
         let (before, baseline_sample_rate) = of_baseline.await?;
 
         let summaries = [before.summary, after.summary];
@@ -287,7 +299,7 @@ impl Api {
     /// The summary of a bounded sample, and its rate. The rate depends only on which traces are selected, not on where they are stored.
     async fn sampled(
         &self,
-        callers: &[Caller],
+        query: &Scheduled<'_>,
         mut question: CausesQuestion,
         progress: &mut Progress,
     ) -> Result<(Summarized, f64), QueryError> {
@@ -297,19 +309,19 @@ impl Api {
             ..question.clone()
         };
         let counted = self
-            .summarize(callers, &pilot, progress)
+            .summarize(query, &pilot, progress)
             .await?
             .summary
             .traces();
         question.sample_rate = MOST_TRACES / (counted as f64 / PILOT_RATE).max(MOST_TRACES);
-        let summarized = self.summarize(callers, &question, progress).await?;
+        let summarized = self.summarize(query, &question, progress).await?;
         Ok((summarized, question.sample_rate))
     }
 
     /// Takes each trace from one source: from the samplers if it starts with the earliest that they have, or later.
     async fn summarize(
         &self,
-        callers: &[Caller],
+        query: &Scheduled<'_>,
         question: &CausesQuestion,
         progress: &mut Progress,
     ) -> Result<Summarized, QueryError> {
@@ -318,18 +330,18 @@ impl Api {
             summary: Summary::default(),
             charge: charge(0, Kind::Query),
         };
-        for caller in callers {
+        for caller in query.callers {
             let mut question = question.clone();
             if !question.is_timeline {
                 let recent = source.summaries(caller, question.clone(), TraceOrigin::Recent);
-                let recent = self.add_summaries(callers, recent.await?, &mut all, progress);
+                let recent = self.add_summaries(query, recent.await?, &mut all, progress);
                 if let Some(earliest) = recent.await? {
                     let window = &mut question.traces.window;
                     *window = *window.start()..=earliest.saturating_sub(1);
                 }
             }
             let stored = source.summaries(caller, question, TraceOrigin::Stored);
-            self.add_summaries(callers, stored.await?, &mut all, progress)
+            self.add_summaries(query, stored.await?, &mut all, progress)
                 .await?;
         }
         Ok(all)
@@ -338,7 +350,7 @@ impl Api {
     /// Runs the jobs. Returns the earliest start of their traces.
     async fn add_summaries(
         &self,
-        callers: &[Caller],
+        query: &Scheduled<'_>,
         jobs: FrontendJobs<Box<Summary>>,
         all: &mut Summarized,
         progress: &mut Progress,
@@ -348,7 +360,7 @@ impl Api {
             return Ok(None);
         }
         let concurrent = self.queries()?.config.metrics.concurrent_jobs;
-        let mut runner = self.runner(callers, Op::Metrics, vec![jobs], (concurrent, false))?;
+        let mut runner = self.runner(query, Op::Metrics, vec![jobs], (concurrent, false))?;
         let mut earliest = None;
         while let Some(found) = runner.next().await {
             let part = found?.1;
@@ -360,7 +372,10 @@ impl Api {
             });
             all.summary = runner.during(merged).await?;
             let bytes = all.summary.memory_bytes() as u64;
-            all.charge.try_resize(bytes).map_err(no_memory)?;
+            runner
+                .resize(&mut all.charge, bytes, 0)
+                .await
+                .map_err(no_memory)?;
             breathe().await;
         }
         *progress = std::mem::take(progress).and(runner.progress());

@@ -102,7 +102,7 @@ impl Api {
         format: Format,
     ) -> Result<Response, QueryError> {
         let joined = tenant_label(callers);
-        self.queue.admit(&joined)?;
+        self.check_queue_enabled(&joined)?;
         let running = self.metrics.begin(&joined, Op::Traces);
         let traces = [base.trace_id, compare.trace_id];
         let (base, compare) = (

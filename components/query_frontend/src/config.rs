@@ -68,10 +68,10 @@ pub struct QueryConfig {
     pub span_pruning_by_default: bool,
     /// The newest data is left out for that many nanoseconds; below 0 queries reach into the future.
     pub cutoff: i64,
-    /// Jobs of a tenant that may wait; 0: every query is refused.
+    /// Queries of a tenant that may wait; 0: every query is refused.
     pub max_outstanding_per_tenant: usize,
-    /// Jobs that run at once on a shard, of all tenants.
-    pub running_jobs: usize,
+    /// Equal queries share one response.
+    pub shares_responses: bool,
     /// Tries of a job after the first.
     pub max_retries: u32,
     /// Most bytes of a streamed message.
@@ -126,7 +126,7 @@ impl QueryConfig {
             cutoff: config.query_end_cutoff.as_nanos(),
             max_outstanding_per_tenant: usize::try_from(config.max_outstanding_per_tenant)
                 .unwrap_or(usize::MAX),
-            running_jobs: limits::RUNNING_JOBS,
+            shares_responses: config.result_cache,
             slow_after: config.log_queries_longer_than.as_std(),
             max_retries: config.max_retries,
             packet_bytes: if packet == 0 {

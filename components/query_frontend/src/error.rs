@@ -7,7 +7,6 @@ use vivace_shards::grpc::{Code, Gone, Status};
 use vivace_shards::http::{Response, response};
 
 use crate::params::{BadMetrics, BadParameter};
-use crate::run::QueueFull;
 use crate::source::TraceSourceError;
 
 /// Why a query has no answer. The text goes to the client as it is.
@@ -19,7 +18,7 @@ pub enum QueryError {
     /// A metrics query that can't be read; 400 as well, but streams have another code for it.
     #[error("{0}")]
     Text(String),
-    /// The tenant has too many jobs waiting.
+    /// The tenant has too many queries waiting.
     #[error("job queue full")]
     QueueFull,
     /// The tenant may have none.
@@ -42,6 +41,8 @@ pub enum QueryError {
     /// A job failed.
     #[error(transparent)]
     Source(#[from] TraceSourceError),
+    #[error("the query was canceled by an operator")]
+    Canceled,
     /// The client has gone.
     #[error("context canceled")]
     Gone,
@@ -52,15 +53,6 @@ impl From<BadMetrics> for QueryError {
         match error {
             BadMetrics::Text(text) => Self::Text(text),
             BadMetrics::Parameter(bad) => Self::Bad(bad),
-        }
-    }
-}
-
-impl From<QueueFull> for QueryError {
-    fn from(full: QueueFull) -> Self {
-        match full {
-            QueueFull::Now => Self::QueueFull,
-            QueueFull::Always => Self::NoQueue,
         }
     }
 }
@@ -88,7 +80,12 @@ impl QueryError {
     /// Whether the same request may succeed later.
     pub fn is_retryable(&self) -> bool {
         match self {
-            Self::Bad(_) | Self::Text(_) | Self::NoQueue | Self::Math | Self::Gone => false,
+            Self::Bad(_)
+            | Self::Text(_)
+            | Self::NoQueue
+            | Self::Math
+            | Self::Gone
+            | Self::Canceled => false,
             Self::NotFound(_) | Self::Unsupported(_) => false,
             Self::QueueFull | Self::Timeout => true,
             Self::Source(error) => error.is_retryable(),
@@ -105,8 +102,9 @@ impl QueryError {
             Self::Unsupported(_) => StatusCode::NOT_IMPLEMENTED,
             Self::Timeout => StatusCode::SERVICE_UNAVAILABLE,
             Self::Source(error) => error.status(),
-            // Nobody reads it.
-            Self::Gone => StatusCode::from_u16(499).unwrap_or(StatusCode::BAD_REQUEST),
+            Self::Gone | Self::Canceled => {
+                StatusCode::from_u16(499).unwrap_or(StatusCode::BAD_REQUEST)
+            }
         }
     }
 
@@ -119,7 +117,7 @@ impl QueryError {
             Self::NotFound(_) => "not_found",
             Self::Timeout => "timeout",
             Self::Source(error) => error.kind(),
-            Self::Gone => "canceled",
+            Self::Gone | Self::Canceled => "canceled",
         };
         headers.insert(ERROR_KIND_HEADER, HeaderValue::from_static(kind));
     }
@@ -157,7 +155,7 @@ impl QueryError {
             Self::Timeout => {
                 return Status::new(Code::DeadlineExceeded, "context deadline exceeded");
             }
-            Self::Gone => Code::Cancelled,
+            Self::Gone | Self::Canceled => Code::Cancelled,
         };
         let mut status = Status::new(code, self.to_string());
         self.add_kind(status.metadata_mut());

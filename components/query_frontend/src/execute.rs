@@ -8,16 +8,17 @@ use vivace_query_metrics::MetricsPlan;
 use vivace_shards::time::unix_nanos;
 
 use crate::api::{Api, QueryDeps};
-use crate::config::nanos;
+use crate::config::{MetricsConfig, nanos};
 use crate::error::QueryError;
 use crate::jobs::FrontendJobs;
-use crate::limits::{MAX_ATTEMPTS, TAG_CONDITION_GROUPS};
+use crate::limits::TAG_CONDITION_GROUPS;
 use crate::metrics::Op;
 use crate::params::{
     BadParameter, Bounds, MetricsCall, RawMetrics, RawSearch, RawTags, SearchPlan, TagsPlan, What,
     plan_metrics, plan_names, plan_search, plan_values,
 };
 use crate::run::{MetricsRun, Rules, Runner, SearchRun, TagBounds, TagsRun};
+use crate::schedule::Scheduled;
 use crate::source::{TraceSourceError, is_restricted, tenant_label};
 use crate::traced;
 
@@ -30,29 +31,23 @@ pub enum TagsOf {
     Values { v1: bool },
 }
 
+impl TagsOf {
+    /// Returns its path in the HTTP API.
+    pub fn path(self, tag: &str) -> String {
+        let (Self::Names { v1 } | Self::Values { v1 }) = self;
+        let version = if v1 { "" } else { "/v2" };
+        match self {
+            Self::Names { .. } => format!("/api{version}/search/tags"),
+            Self::Values { .. } => format!("/api{version}/search/tag/{tag}/values"),
+        }
+    }
+}
+
 impl Api {
     pub(crate) fn queries(&self) -> Result<&QueryDeps, QueryError> {
         let missing =
             || TraceSourceError::Unavailable("queries are not served by this process".into());
         Ok(self.deps.queries.as_ref().ok_or_else(missing)?)
-    }
-
-    /// Runs a query, from its beginning again when blocks that it reads have been replaced by others: each beginning takes a new list.
-    pub(crate) async fn anew<T>(
-        &self,
-        query: impl AsyncFn() -> Result<T, QueryError>,
-    ) -> Result<T, QueryError> {
-        let mut attempts = 1;
-        loop {
-            match query().await {
-                Err(QueryError::Source(TraceSourceError::Outdated(_)))
-                    if attempts < MAX_ATTEMPTS =>
-                {
-                    attempts += 1;
-                }
-                outcome => return outcome,
-            }
-        }
     }
 
     fn limits(&self, callers: &[Caller]) -> Vec<ReadLimits> {
@@ -95,13 +90,13 @@ impl Api {
     /// Begins a search. Without jobs if nothing can match.
     pub(crate) async fn search(
         &self,
-        callers: &[Caller],
+        query: &Scheduled<'_>,
         plan: &SearchPlan,
     ) -> Result<SearchRun, QueryError> {
         let spec = Rc::new(plan.spec.clone());
-        let runner = self.search_jobs(callers, &spec, plan.empty).await?;
+        let runner = self.search_jobs(query, &spec, plan.empty).await?;
         let source = Rc::clone(&self.queries()?.source);
-        Ok(SearchRun::new(source, callers.to_vec(), spec, runner))
+        Ok(SearchRun::new(source, query.callers.to_vec(), spec, runner))
     }
 
     pub(crate) fn plan_metrics(
@@ -121,16 +116,23 @@ impl Api {
             cutoff: config.cutoff,
             max_range: strictest(own, config.metrics.max_range),
         };
-        Ok(plan_metrics(raw, &config.metrics, bounds)?)
+        let own = limits
+            .iter()
+            .map(|limits| limits.max_response_series.into());
+        let config = MetricsConfig {
+            max_series: strictest(own, config.metrics.max_series.into()) as u32,
+            ..config.metrics.clone()
+        };
+        Ok(plan_metrics(raw, &config, bounds)?)
     }
 
     /// Begins a metrics query.
     pub(crate) async fn metrics(
         &self,
-        callers: &[Caller],
+        query: &Scheduled<'_>,
         call: &MetricsCall,
     ) -> Result<MetricsRun, QueryError> {
-        let queries = self.queries()?;
+        let (queries, callers) = (self.queries()?, query.callers);
         let limits = self.limits(callers);
         let plan = MetricsPlan::new(&call.query, call.question.request, false)
             .map_err(|error| BadParameter(error.to_string()))?;
@@ -146,7 +148,7 @@ impl Api {
             jobs.push(queries.source.metrics(caller, question).await?);
         }
         let concurrent = queries.config.metrics.concurrent_jobs;
-        let runner = self.runner(callers, Op::Metrics, jobs, (concurrent, false))?;
+        let runner = self.runner(query, Op::Metrics, jobs, (concurrent, false))?;
         Ok(MetricsRun::new(plan, runner))
     }
 
@@ -174,10 +176,10 @@ impl Api {
     /// Begins to look for tags. Without jobs if the answer is known.
     pub(crate) async fn tags(
         &self,
-        callers: &[Caller],
+        query: &Scheduled<'_>,
         plan: &TagsPlan,
     ) -> Result<TagsRun, QueryError> {
-        let queries = self.queries()?;
+        let (queries, callers) = (self.queries()?, query.callers);
         let limits = self.limits(callers);
         let wanted = match &plan.what {
             What::Names(names) => names.of_data.then_some(WantedTags::Names(names.scope)),
@@ -199,7 +201,7 @@ impl Api {
             jobs.push(queries.source.tags(caller, question).await?);
         }
         let concurrent = queries.config.search.concurrent_jobs;
-        let runner = self.runner(callers, Op::Metadata, jobs, (concurrent, false))?;
+        let runner = self.runner(query, Op::Metadata, jobs, (concurrent, false))?;
         let own = limits
             .iter()
             .map(|limits| limits.max_bytes_per_tag_values_query);
@@ -219,7 +221,7 @@ impl Api {
     /// The jobs of all tenants as one query, under the name that they have together.
     pub(crate) fn runner<T: 'static>(
         &self,
-        callers: &[Caller],
+        query: &Scheduled<'_>,
         op: Op,
         jobs: Vec<FrontendJobs<T>>,
         (concurrent, is_cautious): (usize, bool),
@@ -230,9 +232,14 @@ impl Api {
             retries: self.queries()?.config.max_retries,
             metrics: self.metrics.queue.clone(),
         };
-        let runner = Runner::new(&self.queue, &tenant_label(callers), jobs, rules)?;
+        let runner = Runner::new(
+            query.ticket.clone(),
+            &tenant_label(query.callers),
+            jobs,
+            rules,
+        );
         self.metrics.cut(op, runner.progress().total_jobs);
-        Ok(runner.restricted(is_restricted(callers)))
+        Ok(runner.restricted(is_restricted(query.callers)))
     }
 }
 

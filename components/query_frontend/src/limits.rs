@@ -14,8 +14,8 @@ pub const PRUNING_BYTES_PER_SPAN: u64 = 160;
 
 /// Bytes that a sample of a metrics answer takes while the answer is made: value, message, text, and what a stream has sent of it.
 pub const ANSWER_BYTES_PER_SAMPLE: u64 = 64;
-/// Answers with more samples are put together beside the shard.
-pub const SAMPLES_ON_THE_SHARD: u64 = 20_000;
+/// The same for a sample that `topk` or `bottomk` drops: only its value, of which arithmetic makes a copy.
+pub const RANKED_BYTES_PER_SAMPLE: u64 = 16;
 
 /// Jobs that a search begins with, and those that it runs if these take longer than `FIRST_JOBS_WAIT`. Live data goes first, alone.
 pub const FIRST_SEARCH_JOBS: usize = 2;
@@ -25,8 +25,11 @@ pub const FIRST_JOBS_WAIT: Duration = Duration::from_millis(3);
 pub const MORE_JOBS: usize = 2;
 pub const MORE_JOBS_IF_PRUNED: usize = 16;
 
-/// Jobs that run at once on a shard, of all queries together, unless told otherwise. They mostly wait for reads.
-pub const RUNNING_JOBS: usize = 32;
+/// A stream whose client has not taken a message for so long gets memory after all other queries, and no equal or limited query waits for it.
+pub const STALLED_CLIENT: Duration = Duration::from_secs(5);
+
+/// How often a query that waits at `max_concurrent_queries` looks whether that has changed.
+pub const LIMIT_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Wait before a job is tried again, doubled each time up to the second one.
 pub const RETRY_AFTER: Duration = Duration::from_millis(50);

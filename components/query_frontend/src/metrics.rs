@@ -1,10 +1,14 @@
 //! Counters of the query frontend (observability.md §2.4). One set per process.
 
+use std::cell::Cell;
+use std::rc::Rc;
 use std::time::Duration;
 
-use prometheus::{Histogram, HistogramVec, IntCounterVec, IntGaugeVec};
+use prometheus::{Histogram, HistogramVec, IntCounterVec, IntGauge, IntGaugeVec};
 use vivace_shards::metrics::{self, BoundedLabel};
 use vivace_shards::time::Instant;
+
+use crate::stats::QueryStats;
 
 /// What a query asks for: the label `op`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,7 +22,7 @@ pub enum Op {
 impl Op {
     const ALL: [Self; 4] = [Self::Traces, Self::Search, Self::Metadata, Self::Metrics];
 
-    fn label(self) -> &'static str {
+    pub fn label(self) -> &'static str {
         match self {
             Self::Traces => "traces",
             Self::Search => "search",
@@ -107,11 +111,11 @@ impl QueueMetrics {
         })
     }
 
-    pub(crate) fn length(&self, tenant: &str, jobs: usize) {
-        let jobs = i64::try_from(jobs).unwrap_or(i64::MAX);
-        self.length
-            .with_label_values(&[self.label(tenant)])
-            .set(jobs);
+    pub(crate) fn queued_jobs(&self, tenant: &str) -> QueuedJobs {
+        QueuedJobs(
+            self.length.with_label_values(&[self.label(tenant)]),
+            Cell::new(0),
+        )
     }
 
     pub(crate) fn discarded(&self, tenant: &str) {
@@ -129,6 +133,21 @@ impl QueueMetrics {
     }
 }
 
+/// One query's part in its tenant's queue length, until it is dropped.
+pub struct QueuedJobs(IntGauge, Cell<usize>);
+
+impl QueuedJobs {
+    pub fn set(&self, jobs: usize) {
+        self.0.add(jobs as i64 - self.1.replace(jobs) as i64);
+    }
+}
+
+impl Drop for QueuedJobs {
+    fn drop(&mut self) {
+        self.set(0);
+    }
+}
+
 /// One query under way; counted as canceled unless it is completed.
 pub struct Running {
     metrics: Metrics,
@@ -136,6 +155,9 @@ pub struct Running {
     op: Op,
     started: Instant,
     completed: bool,
+    stats: Rc<QueryStats>,
+    /// Of earlier queries of the same request.
+    earlier_bytes: u64,
 }
 
 impl Metrics {
@@ -204,7 +226,10 @@ impl Metrics {
     }
 
     pub fn begin(&self, tenant: &str, op: Op) -> Running {
+        let stats = QueryStats::current();
         Running {
+            earlier_bytes: stats.inspected_bytes(),
+            stats,
             metrics: self.clone(),
             tenant: tenant.to_owned(),
             op,
@@ -245,14 +270,15 @@ impl Running {
 impl Drop for Running {
     fn drop(&mut self) {
         if !self.completed {
+            let (tenant, op) = (self.metrics.label(&self.tenant), self.op.label());
             self.metrics
                 .queries
-                .with_label_values(&[
-                    self.metrics.label(&self.tenant),
-                    self.op.label(),
-                    "canceled",
-                ])
+                .with_label_values(&[tenant, op, "canceled"])
                 .inc();
+            self.metrics
+                .bytes_inspected
+                .with_label_values(&[tenant, op])
+                .inc_by(self.stats.inspected_bytes() - self.earlier_bytes);
         }
     }
 }

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use vivace_engine::{SortPosition, TraceResult};
 use vivace_model::TraceId;
 use vivace_protocol::internal::Caller;
-use vivace_shards::memory::{Charge, Kind, charge, try_charge};
+use vivace_shards::memory::{Charge, Kind, charge};
 
 use crate::api::Api;
 use crate::error::QueryError;
@@ -14,13 +14,13 @@ use crate::limits::ANSWER_FACTOR;
 use crate::metrics::Op;
 use crate::params::{Cursor, SearchPlan};
 use crate::run::{Page, Progress, Runner, TenantTrace, no_memory};
+use crate::schedule::Scheduled;
 
 /// A page that is ready.
 pub struct Paged {
     pub traces: Vec<TenantTrace>,
     /// Where the next one begins; None: this is the last.
     pub next: Option<Cursor>,
-    pub progress: Progress,
     /// What the answer needs until it is sent.
     pub charge: Charge,
 }
@@ -29,10 +29,10 @@ impl Api {
     /// The next traces of an order.
     pub(crate) async fn page(
         &self,
-        callers: &[Caller],
+        query: &Scheduled<'_>,
         plan: &SearchPlan,
         after: Option<SortPosition>,
-    ) -> Result<Paged, QueryError> {
+    ) -> Result<(Paged, Progress), QueryError> {
         let question = &plan.spec.question;
         let mut page = Page::new(question.options, after);
         let mut memory = charge(0, Kind::Query);
@@ -45,8 +45,8 @@ impl Api {
             spec.question.options.limit = page.most_parts();
             spec.question.options.from = from;
             let spec = Rc::new(spec);
-            let mut runner = self.search_jobs(callers, &spec, plan.empty).await?;
-            let round = self.round(callers, &spec, &mut runner, &mut page, &mut memory);
+            let mut runner = self.search_jobs(query, &spec, plan.empty).await?;
+            let round = self.round(query.callers, &spec, &mut runner, &mut page, &mut memory);
             round.await?;
             progress = progress.and(runner.progress());
             match page.next_round() {
@@ -62,13 +62,20 @@ impl Api {
             after,
             from,
         });
-        let bytes = (page.memory_bytes() as u64).saturating_mul(ANSWER_FACTOR);
-        Ok(Paged {
-            charge: try_charge(bytes, Kind::Query).map_err(no_memory)?,
-            traces: page.answer(),
-            next,
+        let bytes = (page.memory_bytes().await as u64).saturating_mul(ANSWER_FACTOR);
+        query
+            .ticket
+            .resize(&mut memory, bytes, 0)
+            .await
+            .map_err(no_memory)?;
+        Ok((
+            Paged {
+                charge: memory,
+                traces: page.answer().await,
+                next,
+            },
             progress,
-        })
+        ))
     }
 
     /// Runs jobs, and evaluates traces whole, until the jobs that are left can't change the page.
@@ -87,9 +94,9 @@ impl Api {
                     break;
                 };
                 let (tenant, found) = found?;
-                page.add(tenant, found);
-                let bytes = page.memory_bytes() as u64;
-                memory.try_resize(bytes).map_err(no_memory)?;
+                page.add(tenant, found).await;
+                let bytes = page.memory_bytes().await as u64;
+                runner.resize(memory, bytes, 0).await.map_err(no_memory)?;
             }
             let parts = page.take_parts();
             if parts.is_empty() {
@@ -106,6 +113,7 @@ impl Api {
                 let whole = runner.during(whole).await?;
                 let found_at = ids.into_iter().zip(places).collect();
                 page.put_whole(tenant, &found_at, whole);
+                vivace_shards::breathe().await;
             }
         }
     }
@@ -113,16 +121,16 @@ impl Api {
     /// The jobs of a search of all tenants; none if nothing can match.
     pub(crate) async fn search_jobs(
         &self,
-        callers: &[Caller],
+        query: &Scheduled<'_>,
         spec: &Rc<SearchSpec>,
         is_empty: bool,
     ) -> Result<Runner<Vec<TraceResult>>, QueryError> {
         let queries = self.queries()?;
         let mut jobs = Vec::new();
-        for caller in callers.iter().filter(|_| !is_empty) {
+        for caller in query.callers.iter().filter(|_| !is_empty) {
             jobs.push(queries.source.search(caller, Rc::clone(spec)).await?);
         }
         let concurrent = queries.config.search.concurrent_jobs;
-        self.runner(callers, Op::Search, jobs, (concurrent, true))
+        self.runner(query, Op::Search, jobs, (concurrent, true))
     }
 }

@@ -19,6 +19,15 @@ impl Question {
         first(&self.pairs, "stats") == "all"
     }
 
+    /// Returns all that the response depends on, beside the callers.
+    pub fn response_key(&self, endpoint: &str) -> String {
+        let accept = self.request.header("accept");
+        format!(
+            "{:?}",
+            (endpoint, &self.pairs, accept, self.is_from_grafana())
+        )
+    }
+
     /// Grafana's data source plugin sets no `User-Agent` itself, but passes on the headers that Grafana gives it.
     pub fn is_from_grafana(&self) -> bool {
         const FORWARDED: [&str; 6] = [

@@ -1,14 +1,16 @@
 //! The lines of a query in the log, over HTTP and gRPC alike.
 
+use std::cell::Cell;
+use std::rc::Rc;
 use std::time::Duration;
 
 use http::StatusCode;
 use vivace_shards::http::Response;
 use vivace_shards::time::Instant;
 
+use crate::answer::Encoded;
 use crate::error::QueryError;
 use crate::execute::TagsOf;
-use crate::partial;
 use crate::run::Progress;
 use crate::stats::QueryStats;
 
@@ -16,6 +18,7 @@ use crate::stats::QueryStats;
 pub(crate) type Messages = (&'static str, &'static str);
 
 pub(crate) const SEARCH: Messages = ("search request", "search response");
+pub(crate) const JAEGER: Messages = ("jaeger request", "jaeger response");
 pub(crate) const CAUSES: Messages = ("causes request", "causes response");
 
 pub(crate) fn of_metrics(is_instant: bool) -> Messages {
@@ -38,6 +41,17 @@ pub(crate) struct QueryLog<'a> {
     query: &'a str,
     started: Instant,
     slow_after: Duration,
+    stats: Rc<QueryStats>,
+    has_ended: Cell<bool>,
+}
+
+/// A query whose client has left is dropped where it stands.
+impl Drop for QueryLog<'_> {
+    fn drop(&mut self) {
+        if !self.has_ended.get() {
+            self.log(Err(&QueryError::Gone));
+        }
+    }
 }
 
 impl<'a> QueryLog<'a> {
@@ -55,25 +69,22 @@ impl<'a> QueryLog<'a> {
             tenant,
             query,
             started: Instant::now(),
+            stats: QueryStats::current(),
+            has_ended: Cell::new(false),
             slow_after,
         }
     }
 
-    pub(crate) fn end(&self, outcome: Result<(Response, Progress), QueryError>) -> Response {
-        let (response, progress) = match outcome {
-            Ok(answered) => answered,
-            Err(error) => {
-                self.log(Err(&error));
-                return error.response();
-            }
-        };
-        self.log(Ok(&progress));
-        partial::marked(response, &progress.gaps)
+    pub(crate) fn end(&self, outcome: Result<Encoded, QueryError>) -> Response {
+        self.log(outcome.as_ref().map(|encoded| &encoded.progress));
+        outcome.map_or_else(|error| error.response(), Encoded::into_response)
     }
 
     /// A stream's `status_code` is the one that its outcome has over HTTP.
     pub(crate) fn log(&self, outcome: Result<&Progress, &QueryError>) {
-        let nothing = Progress::default();
+        self.has_ended.set(true);
+        let mut nothing = Progress::default();
+        nothing.cost.inspected_bytes = self.stats.inspected_bytes();
         let progress = outcome.unwrap_or(&nothing);
         let status = outcome.map_or_else(QueryError::status, |_| StatusCode::OK);
         let error = outcome.err().map(QueryError::to_string);
@@ -92,15 +103,25 @@ impl<'a> QueryLog<'a> {
         if self.started.elapsed() < self.slow_after {
             return;
         }
-        let stats = QueryStats::current();
+        let (stats, scheduled) = (&self.stats, self.stats.query.borrow());
+        let is_of_values = self.messages == of_tags(TagsOf::Values { v1: false });
         stats.is_logged.set(true);
         let [live, blocks, joins] = stats.phases();
         tracing::info!(
             msg = self.messages.1,
             slow_query = (!self.slow_after.is_zero()).then_some(true),
             tenant = self.tenant,
-            query = self.query,
+            query = if self.messages == JAEGER {
+                &scheduled
+            } else {
+                self.query
+            },
+            tag = scheduled
+                .strip_suffix(self.query.trim())
+                .filter(|_| is_of_values)
+                .map(str::trim),
             duration_seconds = seconds,
+            cpu_seconds = stats.cpu_time.get().as_secs_f64(),
             request_throughput = bytes as f64 / seconds.max(1e-6),
             total_requests = progress.total_jobs,
             total_blockBytes = progress.block_bytes,

@@ -6,8 +6,10 @@ use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
+use vivace_protocol::access::Grant;
 use vivace_protocol::internal::Cost;
 use vivace_shards::time::Instant;
 
@@ -38,9 +40,28 @@ pub struct QueryStats {
     phases: [Cell<PhaseStats>; 3],
     /// The request has had its line in the log.
     pub(crate) is_logged: Cell<bool>,
+    pub(crate) principal: Arc<str>,
+    /// The TraceQL that was scheduled last.
+    pub(crate) query: RefCell<Arc<str>>,
+    pub(crate) cpu_time: Cell<Duration>,
 }
 
 impl QueryStats {
+    pub(crate) fn of_request(grant: &Grant) -> Rc<Self> {
+        Rc::new(Self {
+            principal: Arc::clone(&grant.principal.name),
+            ..Self::default()
+        })
+    }
+
+    /// Returns the bytes of the jobs that have ended.
+    pub(crate) fn inspected_bytes(&self) -> u64 {
+        self.phases()
+            .iter()
+            .map(|phase| phase.bytes)
+            .fold(0, u64::saturating_add)
+    }
+
     /// Those of the request that is being polled. Outside a request they go nowhere.
     pub fn current() -> Rc<Self> {
         CURRENT.with_borrow(Clone::clone).unwrap_or_default()

@@ -28,5 +28,6 @@ pub use error::Error;
 pub use info::{ObjectInfo, Objects};
 pub use poller::{CommitSource, Duties, PollReport, Poller, Sharing};
 pub use remote::Patience;
+pub use remote::last_retry::last_retry_cause;
 pub use storage::Storage;
 pub use upload::Upload;

@@ -7,6 +7,7 @@ use vivace_gateway::Gateway;
 use vivace_otlp_client::self_tracing;
 use vivace_overrides::Overrides;
 use vivace_policy_store::PolicyStore;
+use vivace_query_frontend::SharedQueryState;
 use vivace_sampler_io::{SamplingState, SamplingTopics};
 use vivace_shards::BoxError;
 use vivace_shards::grpc::health::Health;
@@ -68,6 +69,7 @@ pub struct Process {
     pub distributor: DistributorState,
     pub live_store: LiveStoreState,
     pub store: Store,
+    pub queries: SharedQueryState,
     /// Those of a replica's block builder and worker. Empty in other targets.
     pub component_stores: Vec<Store>,
     pub backend: BackendState,
@@ -140,6 +142,7 @@ impl Process {
             since: unix_nanos(),
             memory,
             live_store: LiveStoreState::new(shards, seed, &store.truncated),
+            queries: SharedQueryState::new(&store.caches.scheduler),
             store,
             component_stores,
             cluster,

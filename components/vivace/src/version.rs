@@ -21,6 +21,11 @@ pub fn branch() -> String {
     format!("vivace-{VIVACE_VERSION}")
 }
 
+/// Returns what tells this build from others in the keys of cached results.
+pub fn build() -> String {
+    format!("{VIVACE_VERSION}:{REVISION}")
+}
+
 /// The text of `-version` and `/status/version`.
 pub fn text() -> String {
     format!(

@@ -119,6 +119,7 @@ pub async fn answer(
                 .map(|set| view.set(set, options.spans_per_set))
                 .collect(),
             sort_key_block: None,
+            extent: Default::default(),
         });
         pause().await;
     }

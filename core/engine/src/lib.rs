@@ -22,6 +22,6 @@ pub use keep::{Keep, traces_of};
 pub use order::{Order, SortPosition};
 pub use pipeline::{MatchedFilters, Matches, Part, Plan, Scope, Spanset, find};
 pub use required::{Needle, Required};
-pub use result::{SpanResult, SpanSetResult, TraceResult};
+pub use result::{SpanResult, SpanSetResult, TraceExtent, TraceResult};
 pub use summary::{BatchSummary, BatchSummaryBuilder, SummaryLookup};
 pub use tags::{FoundTags, Tag, number_tag, tag_filters, tag_names, tag_values, text_tag};

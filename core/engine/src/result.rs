@@ -21,6 +21,18 @@ pub struct TraceResult {
     pub span_sets: Vec<SpanSetResult>,
     /// Set if only the ID and the sort key are known so far: the ID of the block that has the trace. No client gets such a result.
     pub sort_key_block: Option<[u8; 16]>,
+    pub extent: TraceExtent,
+}
+
+/// How much of its trace a result was evaluated over. Only the query frontend can tell that it was more than a part.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum TraceExtent {
+    /// The trace may have other spans, with which it may not match.
+    #[default]
+    Part,
+    /// All of its spans in the part of the query's live data that has this number.
+    LivePart(u32),
+    Whole,
 }
 
 impl TraceResult {

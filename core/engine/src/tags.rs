@@ -321,6 +321,7 @@ pub async fn tag_values(
 }
 
 async fn distinct(cells: &Cells, owners: Option<&Bitmap>, found: &mut FoundTags, pause: Pause) {
+    const NEW_VALUES_PER_PAUSE: usize = 256;
     let mut seen = HashSet::default();
     for (cell, &bits) in cells.bits.iter().enumerate() {
         if cell % CELLS_PER_PAUSE == CELLS_PER_PAUSE - 1 {
@@ -332,6 +333,9 @@ async fn distinct(cells: &Cells, owners: Option<&Bitmap>, found: &mut FoundTags,
         let kind = cells.kind(cell);
         if !seen.insert((kind as u8, bits)) {
             continue;
+        }
+        if seen.len() % NEW_VALUES_PER_PAUSE == 0 {
+            pause().await;
         }
         match Val::of_cell(cells, kind, bits) {
             Val::Array(array) => {

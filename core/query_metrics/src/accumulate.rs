@@ -5,6 +5,7 @@ use std::ops::Range;
 use crate::exponential::Step;
 use crate::histogram::Histograms;
 use crate::limits::MAX_POINTS;
+use crate::reuse::Shift;
 
 /// Values by interval that may still be kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -353,6 +354,16 @@ impl<T: Slot> Buckets<T> {
     #[cold]
     fn insert(&mut self, place: usize, number: u16) {
         self.windows.insert(place, (number, Window::default()));
+    }
+
+    pub(crate) fn shifted(&self, shift: Shift) -> Self {
+        let windows = self
+            .iter()
+            .map(|(number, window)| (number, shift.apply(window)));
+        Self {
+            windows: windows.collect(),
+            present: self.present,
+        }
     }
 
     /// From the first interval that any bucket has to the last.

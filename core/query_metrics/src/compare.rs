@@ -7,11 +7,13 @@ use std::sync::Arc;
 use foldhash::fast::RandomState;
 use hashbrown::HashMap;
 use hashbrown::HashTable;
+use vivace_pause::Pacer;
 use vivace_traceql::{Field, Intrinsic, MetricsFunction, Static};
 
 use crate::accumulate::{Count, Room, Slot as _, Window};
 use crate::labels::{ValueKey, field_name, type_rank, value_text};
-use crate::limits::{MAX_COMPARE_ATTRIBUTES, MAX_COMPARE_VALUES};
+use crate::limits::{GROUP_WORK, MAX_COMPARE_ATTRIBUTES, MAX_COMPARE_VALUES};
+use crate::reuse::Shift;
 
 /// Values of an attribute that are kept of many, at least so many times those that are asked for.
 const KEPT_FOR_EACH_SHOWN: usize = 4;
@@ -138,7 +140,7 @@ impl Comparison {
     }
 
     /// False: some of it had no room.
-    pub(crate) fn merge(&mut self, other: Self, room: &mut Room) -> bool {
+    pub(crate) async fn merge(&mut self, other: Self, room: &mut Room, pacer: &mut Pacer) -> bool {
         self.is_cut |= other.is_cut;
         self.lacks_child_counts |= other.lacks_child_counts;
         let mut fits = true;
@@ -147,6 +149,7 @@ impl Comparison {
                 continue;
             };
             for (value, sides) in theirs.values {
+                pacer.after(GROUP_WORK + points(&sides)).await;
                 let number = self.value(attribute, value);
                 let mine = self.attributes.get_mut(attribute as usize);
                 let mine = mine.and_then(|mine| mine.values.get_mut(number as usize));
@@ -162,8 +165,33 @@ impl Comparison {
                 fits &= merge_sides(&mut mine.totals, &theirs.totals, room);
             }
         }
-        self.prune(room);
+        self.prune(room, pacer).await;
         fits
+    }
+
+    /// Returns a copy for a range that has moved.
+    pub(crate) async fn shifted(&self, shift: Shift, pacer: &mut Pacer) -> Self {
+        let copy = |sides: &Sides| sides.each_ref().map(|side| shift.apply(side));
+        let mut attributes = Vec::with_capacity(self.attributes.len());
+        for counts in &self.attributes {
+            let mut values = Vec::with_capacity(counts.values.len());
+            for (value, sides) in &counts.values {
+                values.push((value.clone(), copy(sides)));
+                pacer.after(GROUP_WORK + points(sides)).await;
+            }
+            attributes.push(AttributeCounts {
+                name: Arc::clone(&counts.name),
+                totals: copy(&counts.totals),
+                values,
+                index: counts.index.clone(),
+            });
+        }
+        Self {
+            attributes,
+            index: self.index.clone(),
+            hasher: self.hasher.clone(),
+            ..*self
+        }
     }
 
     pub(crate) fn multiply(&mut self, factor: f64) {
@@ -177,7 +205,7 @@ impl Comparison {
 
     /// Forgets the rarest values if there are too many: those that are shown in the end are among the most frequent ones of a part,
     /// unless a part has very many.
-    pub(crate) fn prune(&mut self, room: &mut Room) {
+    pub(crate) async fn prune(&mut self, room: &mut Room, pacer: &mut Pacer) {
         if self.values <= MAX_COMPARE_VALUES {
             return;
         }
@@ -185,7 +213,7 @@ impl Comparison {
         let keep = share.max(self.top.saturating_mul(KEPT_FOR_EACH_SHOWN));
         self.values = 0;
         for counts in &mut self.attributes {
-            counts.keep(keep, room);
+            counts.keep(keep, room, pacer).await;
             self.values += counts.values.len();
         }
     }
@@ -211,7 +239,7 @@ impl Comparison {
 }
 
 /// A table uses the highest and the lowest bits of a hash.
-fn spread(hash: u32) -> u64 {
+pub(crate) fn spread(hash: u32) -> u64 {
     u64::from(hash) << 32 | u64::from(hash)
 }
 
@@ -278,17 +306,16 @@ impl AttributeCounts {
             .collect()
     }
 
-    fn keep(&mut self, most: usize, room: &mut Room) {
+    async fn keep(&mut self, most: usize, room: &mut Room, pacer: &mut Pacer) {
         if self.values.len() <= most {
             return;
         }
         let rank = |sides: &Sides| order_of(sum(&sides[0]).max(sum(&sides[1])));
-        let mut ranked: Vec<_> = self
-            .values
-            .iter()
-            .map(|(_, sides)| Reverse(rank(sides)))
-            .zip(0_usize..)
-            .collect();
+        let mut ranked = Vec::with_capacity(self.values.len());
+        for (number, (_, sides)) in self.values.iter().enumerate() {
+            ranked.push((Reverse(rank(sides)), number));
+            pacer.step().await;
+        }
         let (kept, mut numbers) = (
             ranked.select_nth_unstable(most).0,
             vec![None; self.values.len()],
@@ -298,11 +325,10 @@ impl AttributeCounts {
             self.values.swap(new, old);
             numbers[old] = Some(new as u32);
         }
-        room.0 += self
-            .values
-            .drain(most..)
-            .map(|(_, sides)| points(&sides))
-            .sum::<usize>();
+        for (_, sides) in self.values.drain(most..) {
+            room.0 += points(&sides);
+            pacer.after(GROUP_WORK).await;
+        }
         let kept = self
             .index
             .drain()
@@ -334,7 +360,9 @@ mod tests {
             let weight = if number % 1000 == 0 { 2.0 } else { 1.0 };
             assert!(comparison.add((attribute, value), 0, (3, weight), &mut room));
         }
-        comparison.prune(&mut room);
+        vivace_pause::block_on(
+            comparison.prune(&mut room, &mut Pacer::new(vivace_pause::never, 1)),
+        );
         assert!(comparison.values <= MAX_COMPARE_VALUES / 2);
         let counts = &comparison.attributes[0];
         let top = counts.top(0, 300);

@@ -10,13 +10,16 @@ use crate::labels::tie_order;
 use crate::limits::{EXEMPLARS_PER_SLOT, MAX_EXEMPLARS};
 use crate::series::{Labels, MetricsRequest};
 
-/// Where the step allows, borders of slots are multiples of this behind the range's start: rollups are no finer.
+/// Where the step allows, borders of slots are multiples of this: rollups are no finer.
 const GRAIN: u64 = 10_000_000_000;
 
 /// Projections store no finer start times.
 const MILLISECOND: u64 = 1_000_000;
 
-const _: () = assert!(MAX_EXEMPLARS / 2 < u64::BITS, "a set of slots is a word");
+const _: () = assert!(
+    MAX_EXEMPLARS / 2 + 2 < u64::BITS,
+    "a set of slots is a word"
+);
 
 /// The halves of a trace's ID. Smaller ones win.
 pub(crate) type TraceRank = (u64, u64);
@@ -77,31 +80,77 @@ pub(crate) struct Reservoir {
     pub(crate) first_rows: Option<FirstRows>,
 }
 
-impl Reservoir {
+/// Divides time into slots, from the Unix epoch on: `slots` of them in every `grains` grains. So a range that moves keeps its slots.
+#[derive(Clone, Copy)]
+pub(crate) struct SlotGrid {
+    pub grain: u64,
+    pub grains: u64,
+    slots: u64,
+}
+
+impl SlotGrid {
     /// For at most `max` exemplars. Slots are made of whole intervals if there are enough, else of `GRAIN`s or milliseconds.
+    pub(crate) fn new(request: &MetricsRequest, max: u32) -> Option<Self> {
+        let (slots, step) = (u64::from(max / 2).max(1), request.step.max(1));
+        let len = request.end.saturating_sub(request.start);
+        // The last interval of a range up to now grows with each refresh.
+        let len = len
+            .checked_next_multiple_of(step)
+            .filter(|_| len > step)
+            .unwrap_or(len);
+        let mut grains = [step, GRAIN, MILLISECOND].into_iter();
+        let grain = grains
+            .find(|&grain| len.div_ceil(grain) >= slots)
+            .unwrap_or(1);
+        (max > 0).then(|| Self {
+            grain,
+            grains: len.div_ceil(grain).max(slots),
+            slots,
+        })
+    }
+
+    /// Returns the end of each slot that overlaps the range.
+    fn ends(self, request: &MetricsRequest) -> impl Iterator<Item = u64> {
+        let phase = if self.grain == request.step {
+            request.start % self.grain
+        } else {
+            0
+        };
+        let [grain, grains, slots, start, end, phase] = [
+            self.grain,
+            self.grains,
+            self.slots,
+            request.start,
+            request.end,
+            phase,
+        ]
+        .map(u128::from);
+        let borders = (start / grain * slots / grains + 1..)
+            .map(move |slot| (slot * grains).div_ceil(slots) * grain + phase);
+        borders
+            .take_while(move |border| *border < end)
+            .chain([end])
+            .map(|border| border as u64)
+    }
+}
+
+impl Reservoir {
+    /// For at most `max` exemplars.
     pub(crate) fn new(request: &MetricsRequest, max: u32) -> Self {
-        let slots = match max {
-            0 => 0,
-            _ => u64::from(max / 2).max(1),
-        };
-        let (start, len) = (request.start, request.end.saturating_sub(request.start));
-        let mut grains = [request.step.max(1), GRAIN, MILLISECOND].into_iter();
-        let grain = grains.find(|&grain| len.div_ceil(grain) >= slots);
-        let grain = grain.unwrap_or(1);
-        let border = |slot: u64| {
-            let grains = u128::from(slot) * u128::from(len.div_ceil(grain));
-            let into = grains.div_ceil(slots.max(1).into()) * u128::from(grain);
-            start + into.min(len.into()) as u64
-        };
+        let ends = SlotGrid::new(request, max)
+            .into_iter()
+            .flat_map(|grid| grid.ends(request));
+        let borders = Vec::from_iter([request.start].into_iter().chain(ends));
+        let (len, slots) = (request.end.saturating_sub(request.start), borders.len() - 1);
         Self {
-            borders: (0..=slots).map(border).collect(),
+            borders,
             max,
             step: if request.is_instant {
                 len
             } else {
                 request.step
             },
-            slots: vec![Vec::new(); slots as usize],
+            slots: vec![Vec::new(); slots],
             first_rows: None,
         }
     }
@@ -226,7 +275,7 @@ mod tests {
     #[test]
     fn borders_are_those_of_intervals_or_of_rollups() {
         assert_eq!(with_step(65, 10, 6).borders, [0, 30, 50, 65]);
-        let borders = [0, 3, 5, 7].map(|grains| grains * GRAIN);
+        let borders = [0, 4, 7].map(|grains| grains * GRAIN);
         assert_eq!(with_step(7 * GRAIN, 6 * GRAIN, 6).borders, borders);
         assert_eq!(with_step(90, 90, 6).borders, [0, 30, 60, 90]);
         let slots = [1, 30, 31, 90].map(|at| with_step(90, 90, 6).slot(at));

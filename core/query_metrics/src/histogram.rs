@@ -11,6 +11,7 @@ use crate::accumulate::{Buckets, Count, Room, Slot, Window};
 use crate::exponential::Step;
 use crate::limits::{MAX_FINE_COUNTS, MAX_SCALE};
 use crate::quantile::bucket_of;
+use crate::reuse::Shift;
 
 /// Counts of a tile at the highest scale.
 pub(crate) const TILE: usize = 1 << MAX_SCALE;
@@ -172,6 +173,14 @@ impl Histograms {
             counts: Counts::Whole(Vec::new()),
             scale,
             small,
+        }
+    }
+
+    pub(crate) fn shifted(&self, shift: Shift) -> Self {
+        Self {
+            tiles: self.tiles.shifted(shift),
+            counts: self.counts.clone(),
+            ..*self
         }
     }
 

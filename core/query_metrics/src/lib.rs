@@ -23,6 +23,7 @@ mod observe_compare;
 mod partials;
 mod plan;
 mod quantile;
+mod reuse;
 mod rollup;
 mod sampling;
 mod second_stage;

@@ -48,6 +48,9 @@ pub const EXEMPLARS_PER_SLOT: usize = 2;
 /// Spans, or attributes, between two pauses: well below a millisecond.
 pub const PAUSE_EVERY: usize = 4096;
 
+/// What merging, copying or freeing a group or a compared value counts for towards a pause, beside its points.
+pub const GROUP_WORK: usize = 16;
+
 /// Spans of a chunk that go through each stage of a scan together: their arrays fit the first-level cache.
 pub const BATCH_SPANS: u32 = 1024;
 

@@ -101,7 +101,7 @@ impl MetricsPlan {
             }
         }
         drop(counting);
-        partials.fit_scale();
+        partials.fit_scale(pause).await;
         Ok(())
     }
 }

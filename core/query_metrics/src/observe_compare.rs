@@ -7,7 +7,7 @@ use vivace_boxed::boxed;
 use vivace_columns::{
     AttributeTable, Bitmap, Chunk, Column, Level, LoadError, Looked, Selection, Shape,
 };
-use vivace_pause::Pause;
+use vivace_pause::{Pacer, Pause};
 use vivace_traceql::{Field, Intrinsic, MetricsFunction};
 
 use crate::accumulate::Room;
@@ -155,7 +155,9 @@ impl MetricsPlan {
             }
         }
         part.is_cut |= !counting.fits;
-        part.comparison.prune(room);
+        part.comparison
+            .prune(room, &mut Pacer::new(pause, PAUSE_EVERY))
+            .await;
         Ok(())
     }
 }

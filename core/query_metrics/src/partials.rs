@@ -4,14 +4,16 @@ use std::hash::BuildHasher as _;
 
 use foldhash::fast::RandomState;
 use hashbrown::HashTable;
+use vivace_boxed::boxed;
+use vivace_pause::{Pacer, Pause, block_on, never};
 
 use crate::accumulate::{Points, Room};
-use crate::compare::Comparison;
+use crate::compare::{Comparison, spread};
 use crate::exemplars::Reservoir;
 use crate::group::IGNORED;
 use crate::histogram::{Histograms, scale_for};
 use crate::labels::GroupKey;
-use crate::limits::MAX_SCALE;
+use crate::limits::{GROUP_WORK, MAX_POINTS, MAX_SCALE, PAUSE_EVERY};
 
 /// Partial results of all leaves of one plan: owned, and free to go to another thread. Those of one plan merge in any order.
 #[derive(Clone, Debug)]
@@ -20,25 +22,57 @@ pub struct Partials {
     pub(crate) room: Room,
     /// Whether a job stands behind them, though it may have found nothing.
     pub(crate) has_run: bool,
+    /// Unix nanoseconds: the start of the first interval.
+    pub(crate) start: u64,
 }
 
 impl Partials {
     /// Adds what another job of the same plan found. Parts without room are left out, and make the answer partial.
-    pub fn merge(&mut self, other: Self) {
+    #[boxed]
+    pub async fn merge_pausing(&mut self, other: Self, pause: Pause) {
+        let mut pacer = Pacer::new(pause, PAUSE_EVERY);
         self.has_run |= other.has_run;
         for (leaf, other) in self.leaves.iter_mut().zip(other.leaves) {
-            leaf.merge(other, &mut self.room);
+            leaf.merge(other, &mut self.room, &mut pacer).await;
         }
-        self.fit_scale();
+        self.fit_scale(pause).await;
+    }
+
+    /// The same without yielding.
+    pub fn merge(&mut self, other: Self) {
+        block_on(self.merge_pausing(other, never));
+    }
+
+    /// Frees their memory a little at a time.
+    #[boxed]
+    pub async fn discard(self, pause: Pause) {
+        let mut pacer = Pacer::new(pause, PAUSE_EVERY);
+        for leaf in self.leaves {
+            for _ in leaf.groups.all {
+                pacer.after(GROUP_WORK).await;
+            }
+            for _ in leaf
+                .comparison
+                .attributes
+                .into_iter()
+                .flat_map(|counts| counts.values)
+            {
+                pacer.after(GROUP_WORK).await;
+            }
+        }
     }
 
     /// Lowers the scale of all histograms to the highest at which they fit together.
-    pub(crate) fn fit_scale(&mut self) {
+    pub(crate) async fn fit_scale(&mut self, pause: Pause) {
         let scale = scale_for(self.histograms().map(Histograms::tile_count).sum());
         let leaves = self.leaves.iter_mut().filter(|_| scale < MAX_SCALE);
+        let mut pacer = Pacer::new(pause, PAUSE_EVERY);
         for (_, points) in leaves.flat_map(|leaf| &mut leaf.groups.all) {
-            if let Points::Histograms(histograms) = points {
+            if let Points::Histograms(histograms) = points
+                && histograms.scale() > scale
+            {
                 histograms.lower_to(scale);
+                pacer.after(GROUP_WORK + histograms.tile_count()).await;
             }
         }
     }
@@ -79,18 +113,28 @@ impl Partials {
     pub fn memory_bytes(&self) -> usize {
         const GROUP_BYTES: usize = 200;
         const POINT_BYTES: usize = 24;
-        /// What of those a tile's slot does not need.
-        const SPARE_BYTES: usize = 16;
+        const TILE_BYTES: usize = 8;
+        const EXEMPLAR_BYTES: usize = 256;
         let leaves = self.leaves.iter().map(|leaf| {
-            let groups = leaf.groups.all.iter();
-            let points: usize = groups.map(|(_, points)| points.points()).sum();
-            leaf.groups.all.len() * GROUP_BYTES
-                + points * POINT_BYTES
+            let groups = &leaf.groups.all;
+            // This is asked after every chunk. The room has counted the points of a single leaf.
+            let points = match self.leaves.len() {
+                1 if !groups.is_empty() => MAX_POINTS.saturating_sub(self.room.0),
+                _ => groups.iter().map(|(_, points)| points.points()).sum(),
+            };
+            let point_bytes = match groups.first() {
+                Some((_, Points::Histograms(_))) => TILE_BYTES,
+                _ => POINT_BYTES,
+            };
+            let exemplars: usize = leaf.exemplars.slots.iter().map(Vec::len).sum();
+            groups.len() * GROUP_BYTES
+                + points * point_bytes
+                + exemplars * EXEMPLAR_BYTES
                 + leaf.comparison.memory_bytes()
         });
-        let counts = self.histograms();
-        let counts = counts.map(|one| one.count_bytes().saturating_sub(one.points() * SPARE_BYTES));
-        leaves.chain(counts).sum()
+        leaves
+            .chain(self.histograms().map(Histograms::count_bytes))
+            .sum()
     }
 }
 
@@ -110,13 +154,14 @@ impl LeafPartial {
         self.is_cut || self.groups.is_cut || self.comparison.is_cut
     }
 
-    fn merge(&mut self, other: Self, room: &mut Room) {
+    async fn merge(&mut self, other: Self, room: &mut Room, pacer: &mut Pacer) {
         self.is_cut |= other.is_cut;
         self.groups.is_cut |= other.groups.is_cut;
         let mut numbers = Vec::with_capacity(other.groups.all.len());
         // Those of a group that is new here are moved.
         let known = self.groups.all.len();
         for (key, points) in other.groups.all {
+            pacer.after(GROUP_WORK + points.points()).await;
             let number = self.groups.number_of(key);
             numbers.push(number);
             match self.groups.all.get_mut(number as usize) {
@@ -128,7 +173,7 @@ impl LeafPartial {
             }
         }
         let of_comparison = !other.comparison.is_empty();
-        self.is_cut |= !self.comparison.merge(other.comparison, room);
+        self.is_cut |= !self.comparison.merge(other.comparison, room, pacer).await;
         self.exemplars.merge(other.exemplars, |series| {
             if of_comparison {
                 return Some(series);
@@ -142,7 +187,8 @@ impl LeafPartial {
 /// Groups of spans with their values, numbered in the order in which they came.
 #[derive(Clone, Debug)]
 pub(crate) struct Groups {
-    index: HashTable<u32>,
+    /// The hash and the number of each group. With the hashes here, growing reads no key.
+    index: HashTable<(u32, u32)>,
     hasher: RandomState,
     pub(crate) all: Vec<(GroupKey, Points)>,
     /// What a new group begins with.
@@ -164,15 +210,22 @@ impl Groups {
         }
     }
 
+    /// Returns a copy whose `all` the caller fills, with the same keys in the same order.
+    pub(crate) fn copy_of_index(&self) -> Self {
+        Self {
+            index: self.index.clone(),
+            hasher: self.hasher.clone(),
+            all: Vec::with_capacity(self.all.len()),
+            empty: self.empty.clone(),
+            ..*self
+        }
+    }
+
     /// The number of a group, which is made if there is room for it; else `IGNORED`.
     pub(crate) fn number_of(&mut self, key: GroupKey) -> u32 {
-        let hash = self.hasher.hash_one(&key);
-        let all = &self.all;
-        let is_it = |&number: &u32| {
-            all.get(number as usize)
-                .is_some_and(|(known, _)| *known == key)
-        };
-        if let Some(&number) = self.index.find(hash, is_it) {
+        let hash = self.hasher.hash_one(&key) as u32;
+        let is_it = |known: &(u32, u32)| known.0 == hash && self.all[known.1 as usize].0 == key;
+        if let Some(&(_, number)) = self.index.find(spread(hash), is_it) {
             return number;
         }
         let number = self.all.len() as u32;
@@ -181,12 +234,8 @@ impl Groups {
             return IGNORED;
         }
         self.all.push((key, self.empty.clone()));
-        let (all, hasher) = (&self.all, &self.hasher);
-        let rehash = |&number: &u32| {
-            all.get(number as usize)
-                .map_or(0, |(key, _)| hasher.hash_one(key))
-        };
-        self.index.insert_unique(hash, number, rehash);
+        self.index
+            .insert_unique(spread(hash), (hash, number), |known| spread(known.0));
         number
     }
 }

@@ -197,6 +197,7 @@ impl MetricsPlan {
             leaves: self.leaves.iter().map(leaf).collect(),
             room: Room::default(),
             has_run: false,
+            start: self.request.start,
         }
     }
 

@@ -129,6 +129,8 @@ pub static ENDPOINTS: &[Endpoint] = &[
     operator(ANY, "/status"),
     operator(ANY, "/status/{endpoint}"),
     operator(GET, "/status/backendscheduler").of(Part::BackendScheduler, Tenants::None),
+    operator(GET, "/status/queries").of(Part::QueryFrontend, Tenants::None),
+    operator(&["DELETE"], "/status/queries/{id}").of(Part::QueryFrontend, Tenants::None),
     operator(GET, "/status/overrides"),
     operator(GET, "/status/overrides/{tenant}"),
     operator(GET, "/usage_metrics").internal(),

@@ -29,10 +29,14 @@ fn scramble(id: &TraceId) -> u128 {
     })
 }
 
+pub(super) fn digest_of(traces: &TraceSet) -> u128 {
+    traces.iter().map(scramble).fold(0, u128::wrapping_add)
+}
+
 impl From<TraceSet> for HiddenSet {
     fn from(traces: TraceSet) -> Self {
         Self {
-            digest: traces.iter().map(scramble).fold(0, u128::wrapping_add),
+            digest: digest_of(&traces),
             traces: Arc::new(traces),
         }
     }

@@ -42,6 +42,11 @@ impl ExcludedTraces {
         self.split.contains(trace) || self.hidden.contains(trace)
     }
 
+    /// Returns a hash of the split traces, and one of the hidden ones.
+    pub fn digests(&self) -> [u128; 2] {
+        [super::hidden::digest_of(&self.split), self.hidden.digest()]
+    }
+
     /// Returns all of them, ascending and each once.
     pub fn sorted(&self) -> Vec<TraceId> {
         let mut all = Vec::from_iter(self.split.union(&self.hidden).copied());

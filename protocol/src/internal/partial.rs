@@ -1,5 +1,7 @@
 //! What a job gives back.
 
+use std::time::Duration;
+
 use vivace_causes::Summary;
 use vivace_engine::{FoundTags, Part, SortPosition, TraceResult};
 use vivace_model::TraceId;
@@ -14,6 +16,43 @@ pub struct Partial {
     /// Parts of traces that are left to the last jobs.
     pub apart: Vec<Part>,
     pub cost: Cost,
+}
+
+impl Partial {
+    /// Returns about what it takes in memory.
+    pub fn memory_bytes(&self) -> usize {
+        /// For the struct, the slots of exemplars and the allocator.
+        const FIXED_BYTES: usize = 2048;
+        const TAG_BYTES: usize = 64;
+        /// Of more traces, about so many stand for all.
+        const SAMPLED_TRACES: usize = 1024;
+        let found = match &self.found {
+            JobOutput::Traces(traces) => {
+                let step = traces.len().div_ceil(SAMPLED_TRACES).max(1);
+                step * traces
+                    .iter()
+                    .step_by(step)
+                    .map(TraceResult::memory_bytes)
+                    .sum::<usize>()
+            }
+            JobOutput::Metrics(partials) => partials.memory_bytes(),
+            JobOutput::Causes(summary) => summary.memory_bytes(),
+            JobOutput::Tags(FoundTags { names, values }) => {
+                let texts = names
+                    .iter()
+                    .map(|name| &name.1)
+                    .chain(values.iter().map(|value| &value.1));
+                texts.map(|text| TAG_BYTES + text.len()).sum()
+            }
+            JobOutput::Splits(splits) => splits
+                .by_block
+                .iter()
+                .map(|(_, ids)| size_of_val(&ids[..]))
+                .sum(),
+            JobOutput::SortKeys(keys) => size_of_val(&keys[..]),
+        };
+        FIXED_BYTES + found + size_of_val(&self.apart[..])
+    }
 }
 
 /// As it was asked for.
@@ -47,6 +86,8 @@ pub struct Cost {
     pub reads: u64,
     pub read_bytes: u64,
     pub sources: Sources,
+    /// The time for which it had a shard.
+    pub cpu_time: Duration,
 }
 
 impl Cost {
@@ -56,6 +97,7 @@ impl Cost {
         sum(&mut self.inspected_spans, other.inspected_spans);
         sum(&mut self.reads, other.reads);
         sum(&mut self.read_bytes, other.read_bytes);
+        self.cpu_time = self.cpu_time.saturating_add(other.cpu_time);
         self.sources.add(other.sources);
     }
 

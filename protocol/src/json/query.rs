@@ -16,10 +16,16 @@ use crate::tempopb::*;
 /// Bytes of JSON for one of protobuf, about.
 const GROWTH: usize = 3;
 
+/// The same for series, at most. Growing the buffer would copy it without a pause.
+const SERIES_GROWTH: usize = 4;
+
+/// A long element counts as one more step towards a pause for so many bytes.
+const BYTES_PER_STEP: usize = 512;
+
 /// `{"traces":[...],"metrics":{...}}`, and `nextCursor` of a page in order.
 #[boxed]
 pub async fn search(response: &SearchResponse, pause: Pause) -> String {
-    let mut out = buffer(response.encoded_len());
+    let mut out = buffer(encoded_len(&response.traces, pause).await);
     let mut object = Object::open(&mut out);
     let mut pause = Pacer::new(pause, STEPS_PER_PAUSE);
     let list = object.member("traces");
@@ -34,7 +40,7 @@ pub async fn search(response: &SearchResponse, pause: Pause) -> String {
 /// `{"series":[...],"metrics":{...}}` with samples.
 #[boxed]
 pub async fn query_range(response: &QueryRangeResponse, pause: Pause) -> String {
-    let mut out = buffer(response.encoded_len());
+    let mut out = buffer(encoded_len(&response.series, pause).await * SERIES_GROWTH / GROWTH);
     let mut object = Object::open(&mut out);
     let mut pause = Pacer::new(pause, STEPS_PER_PAUSE);
     let list = object.member("series");
@@ -48,7 +54,7 @@ pub async fn query_range(response: &QueryRangeResponse, pause: Pause) -> String 
 /// `{"series":[...],"metrics":{...}}` with one value each. No other members: clients refuse those they don't know.
 #[boxed]
 pub async fn query_instant(response: &QueryInstantResponse, pause: Pause) -> String {
-    let mut out = buffer(response.encoded_len());
+    let mut out = buffer(encoded_len(&response.series, pause).await * SERIES_GROWTH / GROWTH);
     let mut object = Object::open(&mut out);
     let mut pause = Pacer::new(pause, STEPS_PER_PAUSE);
     let list = object.member("series");
@@ -150,6 +156,15 @@ pub async fn search_tag_values_llm(response: &SearchTagValuesV2Response, pause: 
     out
 }
 
+async fn encoded_len(items: &[impl prost::Message], pause: Pause) -> usize {
+    let mut bytes = 0;
+    for some in items.chunks(STEPS_PER_PAUSE) {
+        bytes += some.iter().map(prost::Message::encoded_len).sum::<usize>();
+        pause().await;
+    }
+    bytes
+}
+
 async fn texts(
     name: &str,
     items: &[String],
@@ -175,7 +190,7 @@ async fn texts(
 }
 
 fn buffer(encoded: usize) -> String {
-    String::with_capacity(encoded.saturating_mul(GROWTH).saturating_add(64))
+    String::with_capacity(encoded.saturating_mul(GROWTH).saturating_add(4096))
 }
 
 async fn push_all<T>(
@@ -189,8 +204,9 @@ async fn push_all<T>(
         if index > 0 {
             out.push(',');
         }
+        let before = out.len();
         push(out, item);
-        pause.step().await;
+        pause.after(1 + (out.len() - before) / BYTES_PER_STEP).await;
     }
     out.push(']');
 }

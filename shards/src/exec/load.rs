@@ -36,12 +36,14 @@ pub fn is_avoided(shard: usize) -> bool {
     })
 }
 
-/// The shard whose turn it is, of `count`, from `next` on.
-pub fn next_shard(next: usize, count: usize) -> usize {
-    let mut turns = (next..next + count).map(|shard| shard % count);
-    turns
-        .find(|shard| !is_avoided(*shard))
-        .unwrap_or(next % count)
+/// Returns the time that the first `shards` shards together have spent in tasks.
+pub fn busy_time(shards: usize) -> std::time::Duration {
+    context::with(|here| {
+        let pulses = here.run.pulses().iter().take(shards);
+        pulses
+            .map(|pulse| std::time::Duration::from_nanos(pulse.busy_nanos.load(Relaxed)))
+            .sum()
+    })
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ pub use breathe::{breathe, breathe_short, yield_now};
 pub(crate) use inbox::{Inbox, wake_by};
 pub(crate) use line::Place;
 pub(crate) use load::Load;
-pub use load::{is_avoided, next_shard};
+pub use load::{busy_time, is_avoided};
 pub(crate) use lull::Lulls;
 pub use lull::lull;
 pub use queues::Class;

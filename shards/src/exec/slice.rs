@@ -3,6 +3,7 @@
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use async_task::Runnable;
 
@@ -25,6 +26,8 @@ pub(crate) fn run_one(shard: &Rc<Shard>, runnable: Runnable<Meta>, started: u64)
     if meta.class == Class::Ingest && !shard.is_sim() {
         shard.pulse().load.add(nanos, ended);
     }
+    let busy = &shard.pulse().busy_nanos;
+    busy.store(busy.load(Relaxed) + nanos, Relaxed);
     shard.stats.polled(meta, nanos);
     ended
 }

@@ -71,7 +71,7 @@ impl Kind {
             Self::Query      => ("query",      4,     75,        100),
             Self::Lookup     => ("query",      3,     75,        100),
             Self::Retained   => ("query",      0,     75,        100),
-            Self::Cache      => ("query",      0,     75,        100),
+            Self::Cache      => ("cache",      0,     75,        100),
         };
         SharingRule {
             label,

@@ -18,6 +18,8 @@ use crate::metrics;
 #[repr(align(128))]
 pub(crate) struct Pulse {
     pub(crate) load: Load,
+    /// The time that the shard has spent in tasks. Only the shard writes it.
+    pub(crate) busy_nanos: AtomicU64,
     /// When the shard began the turn it is in; 0 while it waits in its driver.
     turn: AtomicU64,
     /// Where the task that it polls was spawned.
@@ -28,6 +30,7 @@ impl Default for Pulse {
     fn default() -> Self {
         Pulse {
             load: Load::default(),
+            busy_nanos: AtomicU64::new(0),
             turn: AtomicU64::new(0),
             site: AtomicPtr::new(ptr::null_mut()),
         }

@@ -71,6 +71,28 @@ test('a full queue is asked again when the server wants it', async () => {
   expect(asked).toBe(2)
 })
 
+test('the status page lists queries, and cancels one', async () => {
+  const page = await open('#/search')
+  const query = {
+    id: '7',
+    state: 'waiting_for_memory',
+    tenant: 'shop',
+    principal: 'grafana',
+    query: '{ name = "<b>" }',
+  }
+  const figures = { start: 0, end: 3600, ageSeconds: 12, cpuSeconds: 3, memoryBytes: 1e8 }
+  await page.route('**/status/queries', (route) =>
+    route.fulfill({ json: { queries: [{ ...query, ...figures }] } }),
+  )
+  await page.evaluate(() => (location.hash = '#/operations'))
+  const table = page.getByRole('region', { name: 'Running and waiting queries' })
+  await table.getByText(query.query).waitFor()
+  await page.unroute('**/status/queries')
+  await table.getByRole('button', { name: 'Cancel' }).click()
+  await page.getByText('no such query').waitFor()
+  await page.getByText(query.query).waitFor({ state: 'detached' })
+})
+
 test('a part that fails leaves the others', async () => {
   const page = await open('#/operations')
   await page.route('**/api/metrics/query_range?*histogram*', (route) =>

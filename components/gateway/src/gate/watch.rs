@@ -117,6 +117,13 @@ impl Watch for Watched {
         }
         if let Some(audited) = &mut self.audited {
             audited.event.set("status", response.status().as_u16());
+            if let Some(Ok(target)) = response
+                .headers()
+                .get(crate::AUDIT_TARGET_HEADER)
+                .map(|value| value.to_str())
+            {
+                audited.event.set("target", target);
+            }
         }
     }
 }

@@ -10,8 +10,9 @@ JSON = {"Accept": "application/json"}
 ANY = {"If-Match": "*"}
 # They need a live store of a cluster.
 ABSENT = {name for name, operation in OPERATIONS.items() if "downscale" in operation.path}
-# Only their errors are checked. They need a cluster, an OIDC provider or minutes of traffic, or always fail.
+# Only their errors are checked. They need a cluster, an OIDC provider, a slow query or minutes of traffic, or always fail.
 NEVER_SUCCEED = {
+    "cancelQuery",
     "changePartition",
     "closeEpisode",
     "forgetBackendWorker",
@@ -249,6 +250,8 @@ def test_status(guarded):
     for name in ("checkReadiness", "echo", "getBuildInfo", "getMetrics", "getUsageMetrics", "getStatus", "getUsageStats", "getOpenapi"):
         guarded.call(name)
     guarded.call("listGossipMembers")
+    assert guarded.call("listQueries", JSON) == {"queries": []}
+    guarded.call("cancelQuery", {"id": "1"}, status=404)
     for section in OPERATIONS["getStatusSection"].parameters["endpoint"]["schema"]["enum"]:
         guarded.call("getStatusSection", {"endpoint": section})
     for name in ("getSchedulerStatus", "getLiveStoreRing", "getDistributorRing", "getBackendWorkerRing", "getPartitionRing"):

@@ -1,17 +1,18 @@
 //! What other processes ask this one for a query: jobs on blocks, and on the live data that it has.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, try_join_all};
+use vivace_admission::{Origin as JobOrigin, Ticket};
 use vivace_messages::peer_error::peer_status;
 use vivace_messages::{
     FragmentSink, LiveRun, LiveStoreError, METRICS_ROUTE, Message, Origin, SEARCH_ROUTE,
     Shortfalls, TraceSourceError, ask_error, block_error, http_status, lagged_requests,
-    lookup_error,
+    lookup_error, offload_if_large,
 };
 use vivace_model::{SpanBatch, SpanBatchBuilder, TraceId};
 use vivace_protocol::internal::limits::{LISTED_PAGE_TRACES, MESSAGE_BYTES};
@@ -34,11 +35,14 @@ use crate::LiveTrace;
 #[derive(Clone, Default)]
 pub struct QueryService(Rc<RefCell<Option<Rc<Inner>>>>);
 
+/// Makes the message that has a shard run a job.
+type JobMessage<'m> = dyn Fn(Arc<QueryJob>, Reply<Result<JobAnswer, Error>>) -> Message + 'm;
+
 struct Inner {
     shards: Peers<Message>,
     querier: Querier,
-    /// Jobs go to the shards in turn.
-    next_shard: Cell<usize>,
+    /// Version and revision of the program. Query frontends cache only the results of their own.
+    build: Arc<str>,
     shortfalls: Arc<Shortfalls>,
     redactions: Arc<Redactions>,
 }
@@ -50,11 +54,12 @@ impl QueryService {
         querier: Querier,
         shortfalls: Arc<Shortfalls>,
         redactions: Arc<Redactions>,
+        build: &str,
     ) {
         *self.0.borrow_mut() = Some(Rc::new(Inner {
             shards,
             querier,
-            next_shard: Cell::new(vivace_shards::shard_id()),
+            build: build.into(),
             shortfalls,
             redactions,
         }));
@@ -187,8 +192,12 @@ impl Inner {
                 ));
             }
             Request::Run { job, source } => {
-                let message = |job, reply| Message::Query { job, source, reply };
-                self.run(job, message, timer).await?
+                let message = |job, reply| Message::Query {
+                    job,
+                    source: source.clone(),
+                    reply,
+                };
+                self.run(job, &message, timer).await?
             }
             Request::RunLive { job, live } => self.run_live(job, live, None, timer).await?,
             Request::RunLiveTraces { job, live, traces } => {
@@ -266,14 +275,14 @@ impl Inner {
             Question::Metrics(_) | Question::Causes(_) => METRICS_ROUTE,
             Question::Search(_) | Question::Tags(_) => SEARCH_ROUTE,
         };
-        let runs = self.live(&job.caller, live, route).await?.into();
+        let runs: Arc<[LiveRun]> = self.live(&job.caller, live, route).await?.into();
         let message = |job, reply| Message::QueryLive {
             job,
-            runs,
-            traces,
+            runs: Arc::clone(&runs),
+            traces: traces.clone(),
             reply,
         };
-        self.run(job, message, timer).await
+        self.run(job, &message, timer).await
     }
 
     async fn list(
@@ -316,24 +325,40 @@ impl Inner {
         Ok((batches, count, memory))
     }
 
-    /// Runs a job on the next shard. It ends when whoever asked does not wait any more.
+    /// Runs a job when its turn has come. It ends when whoever asked does not wait any more.
     async fn run(
         &self,
         job: Arc<QueryJob>,
-        message: impl FnOnce(Arc<QueryJob>, Reply<Result<JobAnswer, Error>>) -> Message,
+        message: &JobMessage<'_>,
         timer: &RequestTimer<'_>,
     ) -> Result<Bytes, TraceSourceError> {
-        let shard = vivace_shards::next_shard(
-            self.next_shard.get(),
-            vivace_querier::job_shards(self.shards.count()),
-        );
-        self.next_shard.set(shard + 1);
-        let tenant = Arc::clone(&job.caller.tenant);
-        let answer = self.shards.ask(shard, |reply| message(job, reply));
-        let answer = answer.await.map_err(ask_error)?;
-        let answer = answer.map_err(|error| block_error(&error))?;
-        timer.has_read(&tenant, answer.partial.cost.reads);
-        Ok(wire::encode_partial(&answer.partial)?)
+        let (scheduler, tenant) = (self.querier.scheduler(), &job.caller.tenant);
+        let run = async |ticket: &Ticket| {
+            let ask = |shard| {
+                self.shards
+                    .ask(shard, |reply| message(Arc::clone(&job), reply))
+            };
+            let answer = scheduler
+                .on_least_loaded_shard(self.shards.count(), ask)
+                .await;
+            let answer = answer
+                .map_err(ask_error)?
+                .map_err(|error| block_error(&error))?;
+            ticket.add_cpu_time(answer.partial.cost.cpu_time);
+            timer.has_read(tenant, answer.partial.cost.reads);
+            let (build, bytes) = (Arc::clone(&self.build), answer.partial.memory_bytes());
+            let encode = move || {
+                let JobAnswer {
+                    partial,
+                    memory: _memory,
+                } = answer;
+                wire::encode_partial_of_build(&partial, &build)
+            };
+            Ok(offload_if_large(bytes, encode).await??)
+        };
+        scheduler
+            .run_job((JobOrigin::Peer, tenant), run, TraceSourceError::is_busy)
+            .await
     }
 
     async fn find(

@@ -1,4 +1,4 @@
-//! Lets the large chunks of a shard decode one at a time, the oldest first.
+//! Lets the large chunks of a shard decode one at a time, in the order of their jobs.
 //!
 //! Decoding needs several times the memory of what it leaves behind. A shard has one CPU, so chunks that decode side by side finish no
 //! sooner, and all hold that memory at once. Their reads still overlap: a chunk gives up its turn while it waits for the store.
@@ -10,31 +10,34 @@ use std::rc::Rc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
+use vivace_admission::{JobRank, current_job_rank};
 use vivace_shards::time::{Instant, timeout};
 
 /// A turn ends after this time, so that a job which is not polled, or waits for something else, delays the others no longer.
 const MAX_TURN: Duration = Duration::from_millis(250);
 
+type Position = (JobRank, u64);
+
 /// The turns of one shard.
 #[derive(Default)]
 pub(super) struct Decoders {
     /// Whose turn it is, and since when.
-    current: Cell<Option<(u64, Instant)>>,
-    waiting: RefCell<BTreeMap<u64, Waker>>,
+    current: Cell<Option<(Position, Instant)>>,
+    waiting: RefCell<BTreeMap<Position, Waker>>,
     next: Cell<u64>,
 }
 
 /// A chunk that takes turns. Dropping it ends its turn.
 pub(super) struct Decoder {
     all: Rc<Decoders>,
-    number: u64,
+    number: Position,
 }
 
 impl Decoders {
     pub fn add(self: &Rc<Self>) -> Decoder {
         Decoder {
             all: Rc::clone(self),
-            number: self.next.replace(self.next.get() + 1),
+            number: (current_job_rank(), self.next.replace(self.next.get() + 1)),
         }
     }
 
@@ -67,7 +70,7 @@ impl Decoder {
             if timeout(left, turn).await.is_ok() {
                 return;
             }
-            let is_over = |(_, since): (u64, Instant)| since.elapsed() >= MAX_TURN;
+            let is_over = |(_, since): (Position, Instant)| since.elapsed() >= MAX_TURN;
             if all.current.get().is_some_and(is_over) {
                 all.pass_on();
             }

@@ -1,6 +1,7 @@
 //! Jobs on the runs of a live store. They read one run after the other, and skip what its summary rules out.
 
 use std::ops::{ControlFlow, RangeInclusive};
+use std::pin::pin;
 use std::sync::Arc;
 
 use vivace_boxed::boxed;
@@ -54,7 +55,7 @@ impl Querier {
             self.run_once(job, Source::Live(Vec::new()), (runs, traces))
                 .await
         };
-        self.gate().with_room(once).await
+        self.measured(job, pin!(self.gate().with_room(once))).await
     }
 
     /// Shows a visitor the batches of runs, until it has enough. A search begins with the newest, which are in memory.

@@ -5,32 +5,24 @@
 //! last when a merge, a build or the live store has given memory back.
 
 use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
-use std::future::poll_fn;
 use std::rc::Rc;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Poll, Waker};
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use vivace_admission::{ChunkQueue, OpenChunk};
 use vivace_columns::Room;
 use vivace_messages::{LiveStoreError, never_fits};
-use vivace_shards::memory::{self, Charge, Kind, OverBudget, charge, try_charge};
+use vivace_shards::memory::{self, Kind, OverBudget};
 use vivace_shards::time::{Instant, sleep};
 
 use super::decoding::{Decoder, Decoders};
 use crate::Error;
 use crate::limits::{
-    BYTES_PER_JOB_SHARD, BYTES_PER_SPAN_AT_FIRST, CHUNK_SPANS, CHUNK_SPANS_LEAST,
-    QUEUED_CHUNK_SPANS, SHARE_BYTES_PER_SPAN,
+    BYTES_PER_SPAN_AT_FIRST, CHUNK_SPANS, CHUNK_SPANS_LEAST, QUEUED_CHUNK_SPANS,
+    SHARE_BYTES_PER_SPAN,
 };
-
-/// Chunks that may be open while a job runs for the second time, and for the third.
-const OPEN_DURING_RERUN: [usize; 2] = [4, 1];
-
-/// What a chunk takes in advance must leave one in so many bytes of the budget, up to `HEADROOM_BYTES`, for what grows without waiting: open chunks,
-/// and the results of jobs.
-const HEADROOM_SHARE: u64 = 16;
-const HEADROOM_BYTES: u64 = 64 << 20;
 
 /// One in so many bytes of the budget is too little to wait for.
 const IDLE_SHARE: u64 = 16;
@@ -41,46 +33,12 @@ const BACKGROUND_PATIENCE: Duration = Duration::from_secs(20);
 const LIVE_PATIENCE: Duration = Duration::from_millis(1500);
 const WAIT_STEP: Duration = Duration::from_millis(50);
 
-/// The open chunks of a process. It is locked when a chunk is opened or closed.
-#[derive(Default)]
-pub(crate) struct OpenChunks(Mutex<State>);
-
-#[derive(Default)]
-struct State {
-    open: usize,
-    /// Who waits, in the order of coming.
-    waiting: VecDeque<(u64, Waker)>,
-    next: u64,
-    /// What recent chunks took by span. None: no chunk has told yet.
-    bytes_per_span: Option<u64>,
-    /// Chunks so far that were let in beside others.
-    crowded: u64,
-    /// Jobs that run again, by their place in `OPEN_DURING_RERUN`.
-    reruns: [usize; 2],
-}
-
-impl State {
-    /// Whether as many chunks are open as the jobs that run again allow.
-    fn is_full(&self) -> bool {
-        let mut limits = self.reruns.iter().zip(OPEN_DURING_RERUN);
-        limits.any(|(count, most)| *count > 0 && self.open >= most)
-    }
-
-    fn wake_next(&self) {
-        if let Some((_, waker)) = self.waiting.front() {
-            waker.wake_by_ref();
-        }
-    }
-
-    fn bytes_per_span(&self) -> u64 {
-        self.bytes_per_span.unwrap_or(BYTES_PER_SPAN_AT_FIRST)
-    }
-}
-
 /// Lets the chunks of one shard in.
 #[derive(Default)]
 pub(crate) struct Gate {
-    chunks: Arc<OpenChunks>,
+    chunks: Arc<ChunkQueue>,
+    /// What recent chunks of the process took by span. 0: no chunk has told yet.
+    bytes_per_span: Arc<AtomicU64>,
     decoders: Rc<Decoders>,
     /// Chunks take no memory in advance: an estimate that is too high would leave none of a reservation for the results.
     is_reserved: bool,
@@ -97,7 +55,7 @@ enum Size {
 pub(crate) struct ChunkRoom {
     gate: Rc<Gate>,
     size: Size,
-    charge: RefCell<Charge>,
+    open: RefCell<OpenChunk>,
     used: Cell<u64>,
     most: Cell<u64>,
     refused: Cell<Option<OverBudget>>,
@@ -106,8 +64,9 @@ pub(crate) struct ChunkRoom {
 }
 
 impl Gate {
-    pub(crate) fn new(chunks: Arc<OpenChunks>) -> Self {
+    pub(crate) fn new(chunks: Arc<ChunkQueue>, bytes_per_span: Arc<AtomicU64>) -> Self {
         Self {
+            bytes_per_span,
             chunks,
             ..Self::default()
         }
@@ -120,9 +79,11 @@ impl Gate {
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        // Nothing can panic half-way while it is locked.
-        self.chunks.0.lock().unwrap_or_else(PoisonError::into_inner)
+    fn bytes_per_span(&self) -> u64 {
+        match self.bytes_per_span.load(Relaxed) {
+            0 => BYTES_PER_SPAN_AT_FIRST,
+            bytes => bytes,
+        }
     }
 
     /// Waits for memory for a chunk of so many spans. A chunk that is alone gets in whatever there is: no other would make room.
@@ -136,15 +97,16 @@ impl Gate {
     }
 
     async fn admit(self: &Rc<Self>, size: Size) -> Rc<ChunkRoom> {
-        let mut turn = Turn {
-            gate: self,
-            number: None,
+        let estimate = || match size {
+            _ if self.is_reserved => None,
+            Size::Spans(spans) => Some(spans.saturating_mul(self.bytes_per_span())),
+            Size::Bytes(bytes) => Some(bytes),
         };
-        let charge = poll_fn(|context| turn.poll(size, context)).await;
+        let open = self.chunks.open(&estimate).await;
         Rc::new(ChunkRoom {
             gate: Rc::clone(self),
             size,
-            charge: RefCell::new(charge),
+            open: RefCell::new(open),
             used: Cell::new(0),
             most: Cell::new(0),
             refused: Cell::new(None),
@@ -160,15 +122,15 @@ impl Gate {
     ) -> Result<T, Error> {
         let (mut reruns, mut waiting_since) = (Vec::new(), None);
         loop {
-            let before = self.crowding();
+            let before = self.chunks.crowding();
             let error = match job().await {
                 Err(error) if lacks_room(&error) => error,
                 outcome => return outcome,
             };
-            let after = self.crowding();
+            let after = self.chunks.crowding();
             let was_crowded = before.0 > 0 || after.0 > 0 || after.1 > before.1;
-            if was_crowded && reruns.len() < OPEN_DURING_RERUN.len() {
-                reruns.push(Rerun::new(self, reruns.len()));
+            if was_crowded && let Some(rerun) = self.chunks.limit_for_rerun(reruns.len()) {
+                reruns.push(rerun);
             } else {
                 // Other jobs need not take turns meanwhile.
                 reruns.clear();
@@ -179,12 +141,6 @@ impl Gate {
             // What a job reads before its first chunk needs room too.
             drop(self.enter(0).await);
         }
-    }
-
-    /// The chunks that are open, and those so far that were let in beside others.
-    fn crowding(&self) -> (usize, u64) {
-        let state = self.state();
-        (state.open, state.crowded)
     }
 }
 
@@ -224,93 +180,6 @@ fn too_large_if_idle(error: Error) -> Error {
     }
 }
 
-/// Counts a job that runs again.
-struct Rerun<'g> {
-    gate: &'g Gate,
-    place: usize,
-}
-
-impl<'g> Rerun<'g> {
-    fn new(gate: &'g Gate, place: usize) -> Self {
-        gate.state().reruns[place] += 1;
-        Self { gate, place }
-    }
-}
-
-impl Drop for Rerun<'_> {
-    fn drop(&mut self) {
-        let mut state = self.gate.state();
-        state.reruns[self.place] -= 1;
-        state.wake_next();
-    }
-}
-
-/// A place among those who wait.
-struct Turn<'g> {
-    gate: &'g Gate,
-    number: Option<u64>,
-}
-
-impl Turn<'_> {
-    fn poll(&mut self, size: Size, context: &mut Context<'_>) -> Poll<Charge> {
-        let state = &mut *self.gate.state();
-        let first = state.waiting.front().map(|(number, _)| *number);
-        if (first.is_none() || first == self.number) && !state.is_full() {
-            let wanted = match size {
-                Size::Spans(spans) => spans.saturating_mul(state.bytes_per_span()),
-                Size::Bytes(bytes) => bytes,
-            };
-            let headroom = (memory::limit() / HEADROOM_SHARE).min(HEADROOM_BYTES);
-            let bytes = if self.gate.is_reserved {
-                0
-            } else {
-                wanted.saturating_add(headroom)
-            };
-            let taken = match try_charge(bytes, Kind::Query) {
-                Err(_) if state.open == 0 => Ok(charge(0, Kind::Query)),
-                other => other,
-            };
-            if let Ok(mut taken) = taken {
-                taken.shrink_to(wanted);
-                if self.number.take().is_some() {
-                    state.waiting.pop_front();
-                }
-                state.crowded += u64::from(state.open > 0);
-                state.open += 1;
-                // There may be room for more than one.
-                state.wake_next();
-                return Poll::Ready(taken);
-            }
-        }
-        let number = self.number;
-        let known = state
-            .waiting
-            .iter_mut()
-            .find(|(known, _)| Some(*known) == number);
-        match known {
-            Some((_, waker)) => waker.clone_from(context.waker()),
-            None => {
-                self.number = Some(state.next);
-                state
-                    .waiting
-                    .push_back((state.next, context.waker().clone()));
-                state.next += 1;
-            }
-        }
-        Poll::Pending
-    }
-}
-
-impl Drop for Turn<'_> {
-    fn drop(&mut self) {
-        if let Some(number) = self.number {
-            let mut state = self.gate.state();
-            state.waiting.retain(|(known, _)| *known != number);
-            state.wake_next();
-        }
-    }
-}
-
 impl ChunkRoom {
     /// Lets other chunks decode during a read, and then waits for this one's turn.
     pub(crate) async fn read<T>(&self, read: impl Future<Output = T>) -> T {
@@ -332,7 +201,7 @@ impl ChunkRoom {
     pub(crate) fn grow(&self, bytes: u64) -> bool {
         let used = self.used.get().saturating_add(bytes);
         self.most.set(self.most.get().max(used));
-        let mut charge = self.charge.borrow_mut();
+        let charge = &mut self.open.borrow_mut().charge;
         let more = used.saturating_sub(charge.bytes());
         if let Err(over) = charge.try_grow(more) {
             self.refused.set(Some(over));
@@ -360,22 +229,14 @@ impl Room for ChunkRoom {
 
 impl Drop for ChunkRoom {
     fn drop(&mut self) {
-        self.charge.get_mut().shrink_to(0);
-        let mut state = self.gate.state();
         if let Size::Spans(spans) = self.size {
             // More counts at once, less slowly.
-            let (now, before) = (self.most.get() / spans.max(1), state.bytes_per_span());
-            state.bytes_per_span = Some(now.max(before - before / 8).max(1));
+            let (now, before) = (self.most.get() / spans.max(1), self.gate.bytes_per_span());
+            self.gate
+                .bytes_per_span
+                .store(now.max(before - before / 8).max(1), Relaxed);
         }
-        state.open -= 1;
-        state.wake_next();
     }
-}
-
-/// On how many of its shards a process runs queries, merges and builds. A shard that decodes or encodes blocks has memory which no charge shows, in buffers and in its heap.
-pub fn job_shards(shards: usize) -> usize {
-    let affordable = usize::try_from(memory::limit() / BYTES_PER_JOB_SHARD).unwrap_or(usize::MAX);
-    affordable.max(2).min(shards)
 }
 
 /// Spans of a block that are looked at together: fewer where the process has little memory.
@@ -391,7 +252,7 @@ mod tests {
     use std::rc::Rc;
 
     use futures_util::future::try_join_all;
-    use vivace_shards::memory::{Kind, try_charge, used};
+    use vivace_shards::memory::{Kind, charge, try_charge, used};
     use vivace_shards::runtime::{Config, run};
     use vivace_shards::sim::{Ended, Sim};
     use vivace_shards::{Class, spawn};
@@ -491,7 +352,8 @@ mod tests {
                 job(1, LIMIT / 2).await,
                 Err(Error::JobOutput { .. })
             ));
-            assert_eq!(gate.state().reruns, [0, 0]);
+            // Chunks are no longer limited to one at a time.
+            drop((gate.enter(0).await, gate.enter(0).await));
         });
     }
 
@@ -523,11 +385,11 @@ mod tests {
             room.give_back(50_000);
             assert!(room.take(20_000));
             drop(room);
-            assert_eq!(gate.state().bytes_per_span(), 5_000);
+            assert_eq!(gate.bytes_per_span(), 5_000);
             for _ in 0..100 {
                 drop(gate.enter(10).await);
             }
-            assert!(gate.state().bytes_per_span() < 10);
+            assert!(gate.bytes_per_span() < 10);
             assert_eq!(used(), 0);
         });
     }

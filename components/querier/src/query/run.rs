@@ -1,5 +1,6 @@
 //! Runs the jobs of queries.
 
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 
 use vivace_boxed::boxed;
@@ -48,9 +49,21 @@ impl Querier {
     #[boxed]
     pub async fn run(&self, job: &Arc<QueryJob>, source: Source) -> Result<JobAnswer, Error> {
         let once = async || self.run_once(job, source.clone(), (&[], None)).await;
-        let answer = self.gate().with_room(once).await;
+        let answer = self.measured(job, pin!(self.gate().with_room(once))).await;
         self.count_cache_bytes();
         answer
+    }
+
+    /// Runs a job's work with its rank in the scheduler, and adds the CPU time to its cost.
+    pub(super) async fn measured(
+        &self,
+        job: &QueryJob,
+        work: Pin<&mut dyn Future<Output = Result<JobAnswer, Error>>>,
+    ) -> Result<JobAnswer, Error> {
+        let (answer, time) = self.scheduler().measure_job(&job.caller.tenant, work).await;
+        let mut answer = answer?;
+        answer.partial.cost.cpu_time = time;
+        Ok(answer)
     }
 
     /// `live` takes the place of the batches of a `Source::Live`.

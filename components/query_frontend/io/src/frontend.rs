@@ -8,7 +8,7 @@ use regex::Regex;
 use vivace_cache::Caches;
 use vivace_config::tenant::SINGLE_TENANT;
 use vivace_querier::{Querier, RequestMetrics};
-use vivace_query_frontend::{External, Frontend, QueryConfig};
+use vivace_query_frontend::{External, Frontend, QueryConfig, SharedQueryState};
 use vivace_redaction::Redactions;
 use vivace_shards::BoxError;
 use vivace_tenants::ShardLimits;
@@ -62,6 +62,7 @@ pub fn connect(sources: &DeferredSources, deps: FrontendDeps) -> ShardQueries {
 pub fn frontend(
     limits: &Rc<ShardLimits>,
     sources: &DeferredSources,
+    shared: &SharedQueryState,
     is_sampled: impl Fn(&str) -> bool + 'static,
 ) -> Result<Frontend, BoxError> {
     let config = limits.config();
@@ -92,6 +93,7 @@ pub fn frontend(
         skeletons: Some(Rc::new(sources.clone())),
         limits: Rc::clone(limits),
         is_sampled: Box::new(is_sampled),
+        shared: shared.clone(),
         external: external.transpose()?,
         queries: Some(vivace_query_frontend::QueryDeps {
             source: Rc::new(sources.clone()),

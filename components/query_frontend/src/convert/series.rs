@@ -13,11 +13,11 @@ use crate::partial;
 use crate::run::Progress;
 
 /// Series over time.
-pub async fn range(outcome: &Outcome, progress: &Progress) -> QueryRangeResponse {
-    let (status, message) = completeness(outcome, progress);
+pub async fn range(outcome: Outcome, progress: &Progress) -> QueryRangeResponse {
+    let (status, message) = completeness(&outcome, progress);
     let mut series = Vec::with_capacity(outcome.series.len());
-    for one in &outcome.series {
-        series.push(time_series(one));
+    for one in outcome.series {
+        series.push(time_series(&one));
         breathe().await;
     }
     QueryRangeResponse {
@@ -29,17 +29,18 @@ pub async fn range(outcome: &Outcome, progress: &Progress) -> QueryRangeResponse
 }
 
 /// One value of each series; series without one are left out.
-pub fn instant(outcome: &Outcome, progress: &Progress) -> QueryInstantResponse {
-    let (status, message) = completeness(outcome, progress);
-    let series = outcome.series.iter().filter_map(|series| {
-        let sample = series.samples.last()?;
-        Some(InstantSeries {
-            labels: series.labels.iter().map(key_value).collect(),
+pub async fn instant(outcome: Outcome, progress: &Progress) -> QueryInstantResponse {
+    let (status, message) = completeness(&outcome, progress);
+    let mut series = Vec::with_capacity(outcome.series.len());
+    for one in outcome.series {
+        series.extend(one.samples.last().map(|sample| InstantSeries {
+            labels: one.labels.iter().map(key_value).collect(),
             value: sample.value,
-        })
-    });
+        }));
+        breathe().await;
+    }
     QueryInstantResponse {
-        series: series.collect(),
+        series,
         metrics: Some(search_metrics(progress)),
         status,
         message,

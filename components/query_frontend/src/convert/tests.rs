@@ -49,6 +49,7 @@ fn result() -> TraceResult {
             }],
         }],
         sort_key_block: None,
+        extent: Default::default(),
     }
 }
 
@@ -108,16 +109,19 @@ fn series_of_metrics_queries() {
     let work = move || {
         let (into, of, progress) = (Rc::clone(&into), of.clone(), so_far.clone());
         async move {
-            *into.borrow_mut() = Some(range(&of, &progress).await);
+            *into.borrow_mut() = Some((
+                range(of.clone(), &progress).await,
+                instant(of, &progress).await,
+            ));
             Ok(())
         }
     };
     Sim::new(1).run(work).unwrap();
-    let range = answer.take().unwrap();
+    let (range, instant) = answer.take().unwrap();
     assert_eq!((range.status, &*range.message), (1, "cut"));
     assert_eq!(range.series[0].samples[0].timestamp_ms, 9);
     assert_eq!(range.metrics.unwrap().total_jobs, 2);
-    let instant = instant(&outcome, &progress);
+
     assert_eq!(instant.series.len(), 1);
     assert_eq!(instant.series[0].value.to_bits(), 2.0f64.to_bits());
     assert_eq!(

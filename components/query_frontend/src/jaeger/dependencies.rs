@@ -12,8 +12,6 @@ use super::search::Range;
 use super::shown_service;
 use crate::api::Api;
 use crate::error::QueryError;
-use crate::metrics::Op;
-use crate::source::tenant_label;
 use crate::spans::{Breath, SERVICE_NAME};
 
 const QUERY: &str = "{} | select(resource.service.name, span:parentID)";
@@ -54,14 +52,12 @@ impl Api {
         };
         // All of them.
         plan.spec.question.options.spans_per_set = 0;
-        let running = self.metrics.begin(&tenant_label(callers), Op::Search);
-        let page = self.newest(callers, &plan).await?;
+        let (page, progress) = self.newest(callers, &plan).await?;
         let mut breath = Breath::default();
         for (_, trace) in &page.traces {
             count(trace, &mut found.calls, &mut breath).await;
         }
-        running.complete(page.progress.cost.inspected_bytes, config.search.objective);
-        found.missing.gaps = page.progress.gaps;
+        found.missing.gaps = progress.gaps;
         found.sample = match (page.next, is_too_long) {
             (Some(_), _) => Some(format!("sample of the newest {limit} traces")),
             (None, true) => Some("sample of the longest allowed search range".into()),

@@ -11,9 +11,8 @@ use super::{NO_SERVICE, kind_named};
 use crate::api::Api;
 use crate::error::QueryError;
 use crate::execute::TagsOf;
-use crate::metrics::Op;
 use crate::params::{BadParameter, Extent, RawTags};
-use crate::source::tenant_label;
+use crate::schedule::Submission;
 
 const CUT: &str = "The list was cut at max_bytes_per_tag_values_query";
 
@@ -102,21 +101,23 @@ impl<'a> Names<'a> {
         if is_filtered && plan.filter.is_none() {
             return Err(BadParameter("invalid service name".into()).into());
         }
-        let running = api.metrics.begin(&tenant_label(callers), Op::Metadata);
-        let run = api.anew(async || {
-            let mut run = api.tags(callers, &plan).await?;
-            run.advance(None).await?;
-            Ok(run)
-        });
-        let run = run.await?;
-        let progress = run.progress();
+        api.check_deny_list_as(
+            &TagsOf::Values { v1: false }.path(name),
+            &[("q", &raw.query)],
+        )?;
+        let found =
+            api.schedule_for_result(callers, Submission::tags(&raw, &plan), async |query| {
+                let mut run = api.tags(query, &plan).await?;
+                run.advance(None).await?;
+                let (is_full, progress) = (run.is_full(), run.progress());
+                Ok(((run.into_answer().await, is_full), progress))
+            });
+        let ((found, is_full), progress) = found.await?;
         self.missing.gaps.merge(&progress.gaps);
-        if run.is_full() {
+        if is_full {
             self.missing.add("size limit", CUT.into());
         }
-        let objective = api.queries()?.config.search.metadata_objective;
-        running.complete(progress.cost.inspected_bytes, objective);
-        let values = run.answer().values.into_iter();
+        let values = found.values.into_iter();
         Ok(values.map(|(_, value)| value.into()).collect())
     }
 }

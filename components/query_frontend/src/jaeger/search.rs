@@ -11,6 +11,8 @@ use crate::legacy::{and, comparison, or, typed_value};
 use crate::limits::{JAEGER_DEFAULT_TRACES, JAEGER_TRACES, LEGACY_TAGS};
 use crate::pages::Paged;
 use crate::params::{Asked, BadParameter, RawSearch, SearchPlan};
+use crate::run::Progress;
+use crate::schedule::Submission;
 use crate::spans::SERVICE_NAME;
 
 /// Unix nanoseconds; None: not given.
@@ -207,9 +209,23 @@ impl Api {
         &self,
         callers: &[Caller],
         plan: &SearchPlan,
-    ) -> Result<Paged, QueryError> {
-        self.anew(async || self.page(callers, plan, None).await)
-            .await
+    ) -> Result<(Paged, Progress), QueryError> {
+        let question = &plan.spec.question;
+        let [start, end] =
+            [question.window.start(), question.window.end()].map(|nanos| nanos / 1_000_000_000);
+        self.check_deny_list_as(
+            "/api/search",
+            &[
+                ("end", &end),
+                ("limit", &question.options.limit),
+                ("q", &question.query),
+                ("start", &start),
+            ],
+        )?;
+        self.schedule_for_result(callers, Submission::search(plan, None), async |query| {
+            self.page(query, plan, None).await
+        })
+        .await
     }
 }
 

@@ -48,6 +48,7 @@ impl Api {
         id: &str,
         range: Range,
     ) -> Result<Whole, QueryError> {
+        self.check_deny_list_as(&format!("/api/v2/traces/{id}"), &[])?;
         let mut found = None;
         let keep = async |whole| {
             found = Some(whole);
@@ -100,12 +101,9 @@ impl Api {
         let Some(plan) = self.plan_jaeger(callers, search)? else {
             return Ok(Default::default());
         };
-        let running = self.metrics.begin(&tenant_label(callers), Op::Search);
-        let page = self.newest(callers, &plan).await?;
-        let objective = self.queries()?.config.search.objective;
-        running.complete(page.progress.cost.inspected_bytes, objective);
+        let (page, progress) = self.newest(callers, &plan).await?;
         let mut of_search = Missing::default();
-        of_search.gaps = page.progress.gaps;
+        of_search.gaps = progress.gaps;
         // The other spans of a trace may be any time before or after the search's range.
         let range = Range::default();
         let found = page.traces.into_iter();
@@ -129,7 +127,7 @@ impl Api {
         asks_external: bool,
     ) -> Result<Whole, QueryError> {
         let joined = tenant_label(callers);
-        self.queue.admit(&joined)?;
+        self.check_queue_enabled(&joined)?;
         let running = self.metrics.begin(&joined, Op::Traces);
         let mut params = TraceByIdParams {
             start_seconds: range.start.map_or(0, |nanos| nanos / SECOND) as i64,

@@ -10,6 +10,7 @@ use super::{BadParameter, Pairs, value};
 const DEFAULT_RANGE: u64 = 15 * 60 * SECOND;
 const DEFAULT_BASELINE: u64 = 3600 * SECOND;
 
+#[derive(Clone)]
 pub enum CausesCall {
     /// The baseline, and the observed traces.
     Sides([TraceSelection; 2]),

@@ -1,10 +1,11 @@
 //! Traces that a search has found, and which of them are the answer.
 
 use std::cmp::Reverse;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use vivace_engine::{SpanSetResult, TraceResult};
+use vivace_engine::{SpanSetResult, TraceExtent, TraceResult};
 use vivace_model::TraceId;
+use vivace_shards::breathe;
 
 use crate::limits::{SPARE_TRACES, SPARE_TRACES_MORE};
 
@@ -29,6 +30,13 @@ impl Entry {
         starts.min().unwrap_or(0)
     }
 
+    fn memory_bytes(&self) -> usize {
+        self.parts
+            .iter()
+            .map(|part| part.result.memory_bytes())
+            .sum()
+    }
+
     fn is_complete(&self) -> bool {
         self.parts.iter().all(|part| part.complete)
     }
@@ -39,8 +47,9 @@ pub struct SearchResults {
     limit: usize,
     newest_first: bool,
     found: u64,
-    traces: HashMap<TraceId, Entry>,
-    /// Of the results, never less.
+    /// Trees, since a table stops the shard while it grows.
+    traces: BTreeMap<TraceId, Entry>,
+    ranked: BTreeSet<(u64, TraceId)>,
     bytes: usize,
 }
 
@@ -50,52 +59,84 @@ impl SearchResults {
             limit: usize::try_from(limit).unwrap_or(usize::MAX),
             newest_first,
             found: 0,
-            traces: HashMap::new(),
+            traces: BTreeMap::new(),
+            ranked: BTreeSet::new(),
             bytes: 0,
         }
     }
 
     /// Takes what a job of a tenant has found.
-    pub fn add(&mut self, tenant: usize, mut found: Vec<TraceResult>) {
-        found.sort_by_key(|trace| (Reverse(trace.start_unix_nano), trace.trace_id));
-        for result in found {
-            self.bytes += result.memory_bytes();
-            let number = self.found;
-            self.found += 1;
-            let entry = self.traces.entry(result.trace_id).or_insert(Entry {
-                number,
-                parts: Vec::new(),
-            });
-            let known = entry.parts.iter_mut().find(|part| part.tenant == tenant);
-            match known {
-                // Complete means that everything is in it already.
-                Some(part) if part.complete => {}
-                Some(part) => merge(&mut part.result, result),
-                None => {
-                    let at = entry.parts.partition_point(|part| part.tenant < tenant);
-                    let part = Part {
-                        tenant,
-                        result,
-                        complete: false,
-                    };
-                    entry.parts.insert(at, part);
-                }
-            }
+    pub async fn add(&mut self, tenant: usize, found: Vec<TraceResult>) {
+        let mut newest_first = BTreeMap::new();
+        for (position, trace) in found.into_iter().enumerate() {
+            newest_first.insert(
+                (Reverse(trace.start_unix_nano), trace.trace_id, position),
+                trace,
+            );
+            breathe().await;
         }
-        self.drop_spare();
-    }
-
-    /// Traces far behind those of the answer.
-    fn drop_spare(&mut self) {
+        for result in newest_first.into_values() {
+            self.add_part(Part {
+                tenant,
+                result,
+                complete: false,
+            });
+            breathe().await;
+        }
         let kept = self.limit.saturating_mul(SPARE_TRACES);
         if self.traces.len() > kept.saturating_add(SPARE_TRACES_MORE) {
-            for id in self.ranked().split_off(kept) {
-                self.traces.remove(&id);
+            while self.traces.len() > kept
+                && let Some(&(_, id)) = self.ranked.last()
+            {
+                self.remove(&id);
+                breathe().await;
             }
-            // What merged into another counted twice.
-            let parts = self.traces.values().flat_map(|entry| &entry.parts);
-            self.bytes = parts.map(|part| part.result.memory_bytes()).sum();
         }
+    }
+
+    /// Takes a trace that an earlier attempt of the search has evaluated whole.
+    pub fn add_complete(&mut self, tenant: usize, result: TraceResult) {
+        self.add_part(Part {
+            tenant,
+            result,
+            complete: true,
+        });
+    }
+
+    fn add_part(&mut self, new: Part) {
+        let id = new.result.trace_id;
+        let mut entry = self.remove(&id).unwrap_or_else(|| Entry {
+            number: self.found,
+            parts: Vec::with_capacity(1),
+        });
+        self.found += 1;
+        match entry
+            .parts
+            .binary_search_by_key(&new.tenant, |part| part.tenant)
+        {
+            // Complete means that everything is in it already.
+            Ok(at) if entry.parts[at].complete => {}
+            Ok(at) => merge(&mut entry.parts[at].result, new.result),
+            Err(at) => entry.parts.insert(at, new),
+        }
+        self.insert(id, entry);
+    }
+
+    fn insert(&mut self, id: TraceId, entry: Entry) {
+        self.bytes += entry.memory_bytes();
+        self.ranked.insert(self.rank(id, &entry));
+        self.traces.insert(id, entry);
+    }
+
+    fn remove(&mut self, id: &TraceId) -> Option<Entry> {
+        let entry = self.traces.remove(id)?;
+        self.bytes -= entry.memory_bytes();
+        self.ranked.remove(&self.rank(*id, &entry));
+        Some(entry)
+    }
+
+    pub async fn discard(self) {
+        super::discard(self.traces).await;
     }
 
     /// About what they take in memory.
@@ -111,33 +152,21 @@ impl SearchResults {
         }
     }
 
-    fn ranked(&self) -> Vec<TraceId> {
-        let mut ranks: Vec<_> = self
-            .traces
-            .iter()
-            .map(|(id, entry)| self.rank(*id, entry))
-            .collect();
-        ranks.sort_unstable();
-        ranks.into_iter().map(|(_, id)| id).collect()
-    }
-
     /// The traces of the answer as it stands.
     pub fn answer(&self) -> Vec<TraceId> {
-        let mut ids = self.ranked();
-        ids.truncate(self.limit);
-        ids
+        self.certain(None)
     }
 
     /// Of these, those that start later than `newest`, which no trace that is still to be found can take the place of.
     pub fn certain(&self, newest: Option<u64>) -> Vec<TraceId> {
-        let mut ids = self.answer();
-        if self.newest_first
-            && let Some(newest) = newest
-        {
-            let start = |id: &TraceId| self.traces.get(id).map_or(0, Entry::start);
-            ids.retain(|id| start(id) > newest);
-        }
-        ids
+        let is_certain =
+            |rank: u64| !self.newest_first || newest.is_none_or(|newest| u64::MAX - rank > newest);
+        let certain = self
+            .ranked
+            .iter()
+            .take(self.limit)
+            .take_while(|(rank, _)| is_certain(*rank));
+        certain.map(|(_, id)| *id).collect()
     }
 
     /// Whether jobs that are left, with spans that start at `newest` at the latest, can't change the answer.
@@ -145,32 +174,17 @@ impl SearchResults {
         let (Some(newest), true) = (newest, self.traces.len() >= self.limit) else {
             return newest.is_none();
         };
-        if !self.newest_first {
-            return true;
-        }
-        let mut starts: Vec<u64> = self.traces.values().map(Entry::start).collect();
-        let last = self.limit.saturating_sub(1);
-        let (_, last, _) = starts.select_nth_unstable_by_key(last, |start| Reverse(*start));
-        *last > newest
+        !self.newest_first || self.certain(Some(newest)).len() == self.limit
     }
 
-    /// Takes the parts of these traces that are not complete, at most `most`, by tenant.
-    pub fn take_incomplete(
-        &mut self,
-        ids: &[TraceId],
-        most: usize,
-    ) -> Vec<(usize, Vec<TraceResult>)> {
+    /// Returns the parts of these traces that are not complete, by tenant.
+    pub fn incomplete(&self, ids: &[TraceId]) -> Vec<(usize, Vec<TraceResult>)> {
         let mut by_tenant: Vec<(usize, Vec<TraceResult>)> = Vec::new();
-        let mut taken = 0;
         for id in ids {
-            if taken >= most {
-                break;
-            }
-            let Some(entry) = self.traces.get_mut(id) else {
+            let Some(entry) = self.traces.get(id) else {
                 continue;
             };
             for part in entry.parts.iter().filter(|part| !part.complete) {
-                taken += 1;
                 let result = part.result.clone();
                 match by_tenant
                     .iter_mut()
@@ -198,12 +212,11 @@ impl SearchResults {
             .map(|result| (result.trace_id, result))
             .collect();
         for id in asked {
-            let Some(entry) = self.traces.get_mut(id) else {
+            let Some(mut entry) = self.remove(id) else {
                 continue;
             };
             match complete.remove(id) {
                 Some(result) => {
-                    self.bytes += result.memory_bytes();
                     for part in &mut entry.parts {
                         if part.tenant == tenant {
                             is_confirmed &= part.result.start_unix_nano == result.start_unix_nano;
@@ -217,8 +230,8 @@ impl SearchResults {
                     entry.parts.retain(|part| part.tenant != tenant);
                 }
             }
-            if entry.parts.is_empty() {
-                self.traces.remove(id);
+            if !entry.parts.is_empty() {
+                self.insert(*id, entry);
             }
         }
         is_confirmed
@@ -248,6 +261,9 @@ impl SearchResults {
 
 /// Two views of one trace (traceql.md §6.4).
 pub(super) fn merge(into: &mut TraceResult, other: TraceResult) {
+    if into.extent != other.extent {
+        into.extent = TraceExtent::Part;
+    }
     into.sort_key_block = into.sort_key_block.or(other.sort_key_block);
     if into.root_service.is_empty() {
         into.root_service = other.root_service;

@@ -2,14 +2,15 @@
 
 use std::sync::Arc;
 
+use vivace_messages::offload_if_large;
 use vivace_query_metrics::{MetricsPlan, Outcome, Partials};
-use vivace_shards::memory::{Charge, Kind, OverBudget, charge, try_charge};
+use vivace_shards::breathe;
+use vivace_shards::memory::{Charge, Kind, OverBudget, charge};
 use vivace_shards::time::{Instant, timeout};
-use vivace_shards::{breathe, side};
 
 use super::runner::{Progress, Runner};
 use crate::error::QueryError;
-use crate::limits::{ANSWER_BYTES_PER_SAMPLE, SAMPLES_ON_THE_SHARD};
+use crate::limits::{ANSWER_BYTES_PER_SAMPLE, RANKED_BYTES_PER_SAMPLE};
 use crate::source::TraceSourceError;
 
 /// A metrics query under way.
@@ -49,9 +50,16 @@ impl MetricsRun {
             let Some(found) = next else {
                 return Ok(true);
             };
-            self.merged.merge(found?.1);
+            let found = found?.1;
+            // It stays in memory while other tasks run.
+            let merging = charge(found.memory_bytes() as u64, Kind::Query);
+            self.merged.merge_pausing(found, breathe).await;
+            drop(merging);
             let bytes = self.merged.memory_bytes() as u64;
-            self.charge.try_resize(bytes).map_err(no_memory)?;
+            self.runner
+                .resize(&mut self.charge, bytes, 0)
+                .await
+                .map_err(no_memory)?;
             breathe().await;
         }
     }
@@ -61,11 +69,25 @@ impl MetricsRun {
         self.runner.during(other).await
     }
 
+    /// Runs to the end, and returns the series with the memory of their response.
+    pub async fn finish(mut self) -> Result<(Outcome, Charge, Progress), QueryError> {
+        self.advance(None).await?;
+        let ((outcome, charge), progress) = (self.outcome().await?, self.progress());
+        self.merged.discard(breathe).await;
+        Ok((outcome, charge, progress))
+    }
+
     /// The series as they stand, and the memory that the answer may take until it is sent. Long ones are made beside the shard.
     pub async fn outcome(&mut self) -> Result<(Outcome, Charge), QueryError> {
         let samples = self.plan.answer_samples(&self.merged);
-        let bytes = samples.saturating_mul(ANSWER_BYTES_PER_SAMPLE);
-        let charge = try_charge(bytes, Kind::Query).map_err(|over| {
+        let kept = self
+            .plan
+            .max_ranked_samples()
+            .map_or(samples, |kept| kept.min(samples));
+        let bytes = kept * ANSWER_BYTES_PER_SAMPLE + (samples - kept) * RANKED_BYTES_PER_SAMPLE;
+        let (mut charge, held) = (charge(0, Kind::Query), self.charge.bytes());
+        let resized = self.runner.resize(&mut charge, bytes, held).await;
+        resized.map_err(|over| {
             let text = format!(
                 "not enough memory for a response of about {samples} samples: {over}; request fewer series, a longer step or a shorter range"
             );
@@ -74,19 +96,14 @@ impl MetricsRun {
                 false => TraceSourceError::Busy(text),
             }
         })?;
-        if samples <= SAMPLES_ON_THE_SHARD {
-            return Ok((self.plan.finish(&self.merged), charge));
-        }
         let plan = Arc::clone(&self.plan);
         let merged = std::mem::replace(&mut self.merged, plan.no_partials());
-        let finished = side::blocking(move || (plan.finish(&merged), merged));
-        let finished = self.runner.during(finished).await;
-        let (outcome, merged) = finished.map_err(|error| {
-            QueryError::Source(TraceSourceError::Unavailable(format!(
-                "failed to combine the series: {error}"
-            )))
-        })?;
-        self.merged = merged;
+        // The work goes on if the query is dropped, so it takes the charges along.
+        let charges = (charge, self.charge.split(held));
+        let finish = move || (plan.finish(&merged), merged, charges);
+        let finished = offload_if_large(bytes.max(held) as usize, finish);
+        let (outcome, merged, (charge, held)) = self.runner.during(finished).await?;
+        (self.merged, self.charge) = (merged, held);
         Ok((outcome, charge))
     }
 }

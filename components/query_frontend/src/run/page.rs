@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use vivace_engine::{AnswerOptions, Order, SortPosition, TraceResult};
 use vivace_model::TraceId;
+use vivace_shards::breathe;
 
 use super::held::merge;
 use crate::limits::{COMPLETE_AT_ONCE, PARTS_GROW, PARTS_MORE, PARTS_MOST};
@@ -91,24 +92,25 @@ impl Page {
     }
 
     /// Takes what a job of a tenant has found.
-    pub fn add(&mut self, tenant: usize, found: Vec<TraceResult>) {
+    pub async fn add(&mut self, tenant: usize, found: Vec<TraceResult>) {
         if found.len() >= self.most_parts {
             let last = found.iter().map(|part| part.place(self.order)).max();
             self.known_until = first(self.known_until, last);
         }
         for part in found {
+            breathe().await;
             if !self.is_whole(tenant, part.trace_id) {
                 self.parts.insert((part.place(self.order), tenant), part);
             }
         }
-        while self.parts.len() > self.most_parts
-            && let Some(((place, _), _)) = self.parts.pop_last()
+        // The next round finds them again.
+        while let Some((&(place, _), _)) = self.parts.last_key_value()
+            && (self.parts.len() > self.most_parts
+                || self.known_until.is_some_and(|until| place >= until))
         {
+            self.parts.pop_last();
             self.known_until = first(self.known_until, Some(place));
-        }
-        if let Some(until) = self.known_until {
-            // The next round finds them again.
-            self.parts.retain(|(place, _), _| *place < until);
+            breathe().await;
         }
     }
 
@@ -200,11 +202,18 @@ impl Page {
         }
     }
 
-    pub fn memory_bytes(&self) -> usize {
-        let whole = self.whole.values();
-        let whole = whole.map(|whole| whole.result.memory_bytes());
-        let parts = self.parts.values().map(TraceResult::memory_bytes);
-        whole.chain(parts).sum()
+    pub async fn memory_bytes(&self) -> usize {
+        let mut bytes = 0;
+        for result in self
+            .whole
+            .values()
+            .map(|whole| &whole.result)
+            .chain(self.parts.values())
+        {
+            bytes += result.memory_bytes();
+            breathe().await;
+        }
+        bytes
     }
 
     /// The last trace of a full page, and where the next page begins to look for parts. None: there are no more traces. `is_left`: there
@@ -220,9 +229,13 @@ impl Page {
     }
 
     /// The traces, each with the first tenant that has it.
-    pub fn answer(self) -> Vec<(usize, TraceResult)> {
-        let first = |whole: &Whole| whole.tenants.first().copied().unwrap_or(0);
-        let traces = self.whole.into_values();
-        traces.map(|whole| (first(&whole), whole.result)).collect()
+    pub async fn answer(self) -> Vec<(usize, TraceResult)> {
+        super::discard(self.parts).await;
+        let mut traces = Vec::with_capacity(self.whole.len());
+        for whole in self.whole.into_values() {
+            traces.push((whole.tenants.first().copied().unwrap_or(0), whole.result));
+            breathe().await;
+        }
+        traces
     }
 }

@@ -1,4 +1,4 @@
-//! The jobs of one query on their way: begun when there is a permit, tried again when that may help, dropped with the runner.
+//! The jobs of one query on their way: begun when there is a slot, tried again when that may help, dropped with the runner.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
@@ -6,22 +6,23 @@ use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
 
-use futures_util::future::{LocalBoxFuture, MaybeDone, maybe_done};
+use futures_util::future::{LocalBoxFuture, MaybeDone, maybe_done, poll_immediate};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
+use vivace_admission::{JobSlot, MemoryRetry, Ticket};
 use vivace_limits::Backoff;
 use vivace_protocol::internal::{Cost, Gaps};
-use vivace_shards::time::{Sleep, sleep};
+use vivace_shards::memory::{Charge, OverBudget};
+use vivace_shards::time::{Instant, Sleep, sleep};
 use vivace_shards::trace::{self, Span};
 
-use super::queue::{Permit, Queue, QueueTicket};
 use crate::error::QueryError;
 use crate::jobs::{FrontendJob, FrontendJobs, JobStarter};
 use crate::limits::{
     FIRST_JOBS_WAIT, FIRST_SEARCH_JOBS, MORE_JOBS, MORE_JOBS_IF_PRUNED, RETRY_AFTER,
     RETRY_AFTER_MAX, SLOW_SEARCH_JOBS, TRACED_JOBS,
 };
-use crate::metrics::QueueMetrics;
+use crate::metrics::{QueueMetrics, QueuedJobs};
 use crate::partial::SharedGaps;
 use crate::source::TraceSourceError;
 use crate::stages::{NextStage, Stage};
@@ -121,7 +122,10 @@ impl<T> Later<T> {
 /// The jobs of a query over one or several tenants, newest data first.
 pub struct Runner<T> {
     rules: Rules,
-    place: QueueTicket,
+    ticket: Ticket,
+    queued: QueuedJobs,
+    /// Since when the next job has waited for a slot.
+    queued_since: Option<Instant>,
     /// The next one is the last.
     waiting: Vec<Waiting<T>>,
     running: FuturesUnordered<LocalBoxFuture<'static, Done<T>>>,
@@ -144,14 +148,15 @@ pub struct Runner<T> {
     first_jobs: Option<Sleep>,
 }
 
+impl<T> Drop for Runner<T> {
+    fn drop(&mut self) {
+        self.ticket.start_jobs(0);
+    }
+}
+
 impl<T: 'static> Runner<T> {
     /// Jobs of each tenant, in the order of the tenants. `name` is that under which they queue.
-    pub fn new(
-        queue: &Queue,
-        name: &str,
-        of_tenants: Vec<FrontendJobs<T>>,
-        rules: Rules,
-    ) -> Result<Self, QueryError> {
+    pub fn new(ticket: Ticket, name: &str, of_tenants: Vec<FrontendJobs<T>>, rules: Rules) -> Self {
         let mut progress = Progress::default();
         let (mut lists, mut all_gaps, mut later) = (Vec::new(), Vec::new(), VecDeque::new());
         for (tenant, of_tenant) in of_tenants.into_iter().enumerate() {
@@ -169,10 +174,11 @@ impl<T: 'static> Runner<T> {
         }
         let waiting = in_order(lists);
         progress.total_jobs = u32::try_from(waiting.len()).unwrap_or(u32::MAX);
-        let place = queue.enter(name, waiting.len().min(rules.concurrent))?;
-        Ok(Self {
+        Self {
+            queued: rules.metrics.queued_jobs(name),
+            queued_since: None,
             rules,
-            place,
+            ticket,
             waiting,
             running: FuturesUnordered::new(),
             running_newest: Vec::new(),
@@ -184,7 +190,7 @@ impl<T: 'static> Runner<T> {
             more_jobs: None,
             width: FIRST_SEARCH_JOBS,
             first_jobs: None,
-        })
+        }
     }
 
     /// Says whether the reader has a label policy.
@@ -223,10 +229,11 @@ impl<T: 'static> Runner<T> {
         poll_fn(|context| self.poll_next(context)).await
     }
 
-    /// Waits for something else. Jobs that run go on meanwhile and give back their permits, but none is begun: whoever is slow must
+    /// Waits for something else. Jobs that run go on meanwhile and give back their slots, but none is begun: whoever is slow must
     /// not keep others from running theirs.
     pub async fn during<F: Future>(&mut self, other: F) -> F::Output {
-        self.place.withdraw();
+        self.ticket.start_jobs(0);
+        self.queued_since = None;
         let mut other = pin!(other);
         poll_fn(|context| {
             if let Poll::Ready(output) = other.as_mut().poll(context) {
@@ -242,6 +249,28 @@ impl<T: 'static> Runner<T> {
             Poll::Pending
         })
         .await
+    }
+
+    /// Resizes a charge for the query's results, whose other charges have `other_bytes`. It may wait for other queries to make room.
+    pub async fn resize(
+        &mut self,
+        charge: &mut Charge,
+        bytes: u64,
+        other_bytes: u64,
+    ) -> Result<(), OverBudget> {
+        let ticket = self.ticket.clone();
+        let mut resized = pin!(ticket.resize(charge, bytes, other_bytes));
+        match poll_immediate(resized.as_mut()).await {
+            Some(resized) => resized,
+            None => self.during(resized).await,
+        }
+    }
+
+    /// Stops the jobs that are left.
+    pub fn stop(&mut self) {
+        self.ticket.start_jobs(0);
+        self.running.clear();
+        self.later.clear();
     }
 
     fn poll_next(
@@ -293,37 +322,48 @@ impl<T: 'static> Runner<T> {
                 self.width = SLOW_SEARCH_JOBS;
             }
         }
-        while self.may_begin() {
-            let Poll::Ready(permit) = self.place.poll_permit(context) else {
-                break;
-            };
+        let ready = self.ready_jobs();
+        let slots = self.ticket.start_jobs(ready);
+        let since = self.queued_since.take().unwrap_or_else(Instant::now);
+        if slots.len() < ready {
+            self.queued_since = Some(if slots.is_empty() {
+                since
+            } else {
+                Instant::now()
+            });
+        }
+        for slot in slots {
             if let Some(job) = self.waiting.pop() {
-                self.begin(job, permit);
+                self.rules.metrics.waited(since.elapsed());
+                self.begin(job, slot);
             }
         }
+        self.queued
+            .set(self.waiting.len().min(self.rules.concurrent));
         match self.running.poll_next_unpin(context) {
             Poll::Ready(None) if !self.waiting.is_empty() => Poll::Pending,
             done => done,
         }
     }
 
-    /// Whether there is a job that should begin as soon as there is a permit.
-    fn may_begin(&self) -> bool {
-        let (Some(next), running) = (self.waiting.last(), self.running.len()) else {
-            return false;
-        };
-        if running >= self.rules.concurrent {
-            return false;
-        }
+    /// Returns how many jobs should begin as soon as there are slots.
+    fn ready_jobs(&self) -> usize {
+        let running = self.running.len();
+        let allowed = self
+            .rules
+            .concurrent
+            .saturating_sub(running)
+            .min(self.waiting.len());
         if !self.rules.is_cautious {
-            return true;
+            return allowed;
         }
-        let is_live = |newest| newest == u64::MAX;
-        let live_runs = self.running_newest.iter().any(|newest| is_live(*newest));
-        if live_runs && !is_live(next.newest) {
-            return false;
-        }
-        is_live(next.newest) || running < self.width
+        let mut live_runs = self.running_newest.contains(&u64::MAX);
+        let next = (running..).zip(self.waiting.iter().rev().take(allowed));
+        next.take_while(|(before, job)| {
+            live_runs |= job.newest == u64::MAX;
+            job.newest == u64::MAX || (!live_runs && *before < self.width)
+        })
+        .count()
     }
 
     fn end(&mut self, done: Done<T>) -> Result<Option<(usize, T)>, QueryError> {
@@ -343,25 +383,26 @@ impl<T: 'static> Runner<T> {
     }
 
     /// The one place where a job begins.
-    fn begin(&mut self, job: Waiting<T>, permit: Permit) {
-        let left = self.waiting.len().min(self.rules.concurrent);
-        self.place.outstanding(left);
+    fn begin(&mut self, job: Waiting<T>, slot: JobSlot) {
         self.running_newest.push(job.newest);
-        let rules = self.rules.clone();
+        let (rules, ticket) = (self.rules.clone(), self.ticket.clone());
         let shared = (self.progress.completed_jobs >= TRACED_JOBS).then(|| {
             let start = || Span::current().child("query.more_jobs", trace::Kind::Internal);
             self.more_jobs.get_or_insert_with(start).clone()
         });
         self.running.push(Box::pin(async move {
-            let _permit = permit;
-            let tried = tries(&job.start, &rules);
+            let tried = tries(&job.start, &rules, &ticket);
+            let result = match shared {
+                None => traced::job(tried).await,
+                Some(span) => span.scope(tried).await,
+            };
+            if let Ok((_, cost)) = &result {
+                slot.complete(cost.cpu_time, cost.inspected_bytes);
+            }
             Done {
                 tenant: job.tenant,
                 newest: job.newest,
-                result: match shared {
-                    None => traced::job(tried).await,
-                    Some(span) => span.scope(tried).await,
-                },
+                result,
             }
         }));
     }
@@ -404,11 +445,18 @@ fn in_order<T>(lists: Vec<OfTenant<T>>) -> Vec<Waiting<T>> {
 }
 
 /// Runs a job, again if it failed in a way that may pass.
-async fn tries<T>(start: &JobStarter<T>, rules: &Rules) -> Result<(T, Cost), TraceSourceError> {
+async fn tries<T>(
+    start: &JobStarter<T>,
+    rules: &Rules,
+    ticket: &Ticket,
+) -> Result<(T, Cost), TraceSourceError> {
     let mut backoff = Backoff::new(RETRY_AFTER, RETRY_AFTER_MAX);
-    let mut retries = 0;
+    let (mut retries, mut memory) = (0, MemoryRetry::default());
     loop {
         let result = start().await;
+        if result.as_ref().is_err_and(TraceSourceError::is_busy) && memory.wait(ticket).await {
+            continue;
+        }
         match &result {
             // Another try would look for the same blocks.
             Err(TraceSourceError::Outdated(_)) => return result,

@@ -1,12 +1,14 @@
 //! A search: jobs until there are enough traces, then the traces whole.
 
-use std::collections::HashMap;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use vivace_engine::{Order, TraceResult};
 use vivace_model::TraceId;
 use vivace_protocol::internal::Caller;
-use vivace_shards::memory::{Charge, Kind, charge, try_charge};
+use vivace_shards::breathe;
+use vivace_shards::memory::{Charge, Kind, charge};
 use vivace_shards::time::{Instant, timeout};
 
 use super::held::SearchResults;
@@ -15,6 +17,7 @@ use super::runner::{Progress, Runner};
 use crate::error::QueryError;
 use crate::jobs::{QuerySource, SearchSpec};
 use crate::limits::{ANSWER_FACTOR, COMPLETE_AT_ONCE};
+use crate::pages::Paged;
 
 /// A search under way.
 pub struct SearchRun {
@@ -26,7 +29,7 @@ pub struct SearchRun {
     /// Of `held`.
     charge: Charge,
     /// Traces given out already, with the tenants that had a part then.
-    given: HashMap<TraceId, usize>,
+    given: BTreeMap<TraceId, usize>,
 }
 
 /// A trace of the answer, and the number of the first tenant that has it.
@@ -48,7 +51,7 @@ impl SearchRun {
             runner,
             held,
             charge: charge(0, Kind::Query),
-            given: HashMap::new(),
+            given: BTreeMap::new(),
         }
     }
 
@@ -75,8 +78,8 @@ impl SearchRun {
                 match next {
                     Some(found) => {
                         let (tenant, found) = found?;
-                        self.held.add(tenant, found);
-                        self.charge_held()?;
+                        self.held.add(tenant, found).await;
+                        self.charge_held().await?;
                     }
                     None => break,
                 }
@@ -91,13 +94,10 @@ impl SearchRun {
     /// Evaluates these traces whole where that has not been done. True: there was nothing to do.
     async fn complete(&mut self, ids: Vec<TraceId>) -> Result<bool, QueryError> {
         let mut was_complete = true;
-        loop {
-            let parts = self.held.take_incomplete(&ids, COMPLETE_AT_ONCE);
-            if parts.is_empty() {
-                return Ok(was_complete);
-            }
-            was_complete = false;
-            for (tenant, found) in parts {
+        for ids in ids.chunks(COMPLETE_AT_ONCE) {
+            breathe().await;
+            for (tenant, found) in self.held.incomplete(ids) {
+                was_complete = false;
                 let asked: Vec<TraceId> = found.iter().map(|trace| trace.trace_id).collect();
                 let Some(caller) = self.callers.get(tenant) else {
                     continue;
@@ -108,20 +108,27 @@ impl SearchRun {
                 if !self.held.put_complete(tenant, &asked, whole) {
                     self.runner.run_all_stages();
                 }
-                self.charge_held()?;
+                self.charge_held().await?;
             }
         }
+        Ok(was_complete)
     }
 
-    fn charge_held(&mut self) -> Result<(), QueryError> {
+    async fn charge_held(&mut self) -> Result<(), QueryError> {
         let bytes = self.held.memory_bytes() as u64;
-        self.charge.try_resize(bytes).map_err(no_memory)
+        self.runner
+            .resize(&mut self.charge, bytes, 0)
+            .await
+            .map_err(no_memory)
     }
 
-    /// Takes the memory that the answer needs until it is sent.
-    pub fn charge_answer(&self) -> Result<Charge, QueryError> {
-        let bytes = self.charge.bytes().saturating_mul(ANSWER_FACTOR);
-        try_charge(bytes, Kind::Query).map_err(no_memory)
+    /// Begins with the traces that an earlier attempt has streamed, so that they are in the answer.
+    pub async fn resume(&mut self, streamed: impl Iterator<Item = TenantTrace>) {
+        for (tenant, trace) in streamed {
+            self.given.insert(trace.trace_id, 1);
+            self.held.add_complete(tenant, trace);
+            breathe().await;
+        }
     }
 
     /// Waits for something else while jobs go on.
@@ -133,24 +140,50 @@ impl SearchRun {
     pub async fn news(&mut self) -> Result<Vec<TenantTrace>, QueryError> {
         self.complete(self.held.certain(self.runner.newest_left()))
             .await?;
-        let mut ids = self.held.certain(self.runner.newest_left());
-        // Others may have moved up meanwhile.
-        ids.retain(|id| self.held.is_complete(id));
-        ids.retain(|id| {
-            let parts = self.held.parts(id);
-            self.given.insert(*id, parts) != Some(parts)
-        });
-        Ok(self.traces(&ids))
+        let mut ids = Vec::new();
+        for id in self.held.certain(self.runner.newest_left()) {
+            let parts = self.held.parts(&id);
+            // Others may have moved up meanwhile.
+            if self.held.is_complete(&id) && self.given.insert(id, parts) != Some(parts) {
+                ids.push(id);
+            }
+            breathe().await;
+        }
+        Ok(self.traces(&ids).await)
     }
 
-    /// The whole answer, newest first.
-    pub fn answer(&self) -> Vec<TenantTrace> {
-        self.traces(&self.held.answer())
+    /// Runs to the end, and returns the whole answer as a page that is the last.
+    pub async fn finish(mut self) -> Result<(Paged, Progress), QueryError> {
+        self.advance(None).await?;
+        self.runner.stop();
+        let (mut charge, held) = (charge(0, Kind::Query), self.charge.bytes());
+        self.runner
+            .resize(&mut charge, held.saturating_mul(ANSWER_FACTOR), held)
+            .await
+            .map_err(no_memory)?;
+        let (traces, progress) = (self.traces(&self.held.answer()).await, self.progress());
+        self.held.discard().await;
+        Ok((
+            Paged {
+                traces,
+                next: None,
+                charge,
+            },
+            progress,
+        ))
     }
 
-    fn traces(&self, ids: &[TraceId]) -> Vec<TenantTrace> {
-        let mut traces: Vec<TenantTrace> = ids.iter().filter_map(|id| self.held.get(id)).collect();
-        traces.sort_by_key(|(_, trace)| (std::cmp::Reverse(trace.start_unix_nano), trace.trace_id));
+    /// Newest first.
+    async fn traces(&self, ids: &[TraceId]) -> Vec<TenantTrace> {
+        let (mut sorted, mut traces) = (BTreeMap::new(), Vec::with_capacity(ids.len()));
+        for trace in ids.iter().filter_map(|id| self.held.get(id)) {
+            sorted.insert((Reverse(trace.1.start_unix_nano), trace.1.trace_id), trace);
+            breathe().await;
+        }
+        for trace in sorted.into_values() {
+            traces.push(trace);
+            breathe().await;
+        }
         traces
     }
 }

@@ -2,6 +2,7 @@
 
 use vivace_columns::Level;
 use vivace_engine::FoundTags;
+use vivace_shards::breathe;
 use vivace_shards::time::{Instant, timeout};
 
 use super::runner::{Progress, Runner};
@@ -72,7 +73,7 @@ impl TagsRun {
                 break;
             };
             let (_, found) = found?;
-            let (added, full) = self.found.add(found);
+            let (added, full) = self.found.add(found).await;
             self.stale = if added { 0 } else { self.stale + 1 };
             let most = self.found.bounds.stale;
             self.full = full || (most > 0 && self.stale >= most);
@@ -83,6 +84,12 @@ impl TagsRun {
     /// Waits for something else while jobs go on.
     pub async fn during<F: Future>(&mut self, other: F) -> F::Output {
         self.runner.during(other).await
+    }
+
+    /// Begins with what an earlier attempt has streamed, so that it is in the answer.
+    pub async fn resume(&mut self, streamed: FoundTags) {
+        self.found.add(streamed).await;
+        self.news();
     }
 
     /// What was found since this was asked last.
@@ -96,16 +103,19 @@ impl TagsRun {
     }
 
     /// Everything.
-    pub fn answer(&self) -> FoundTags {
-        self.found.all.clone()
+    pub async fn into_answer(mut self) -> FoundTags {
+        self.runner.stop();
+        super::discard(self.found.news.values).await;
+        self.found.all
     }
 }
 
 impl Collected {
     /// Whether anything was new, and whether it is enough.
-    fn add(&mut self, found: FoundTags) -> (bool, bool) {
+    async fn add(&mut self, found: FoundTags) -> (bool, bool) {
         let mut added = false;
         for name in found.names {
+            breathe().await;
             if self.all.names.contains(&name) {
                 continue;
             }
@@ -118,6 +128,7 @@ impl Collected {
             added = true;
         }
         for value in found.values {
+            breathe().await;
             if self.all.values.contains(&value) {
                 continue;
             }

@@ -111,7 +111,7 @@ impl Api {
             let params = parse_trace_by_id(id, pairs, false, 0)?;
             let (asked, tenant) = (Asked::parse(part, pairs)?, tenant_label(callers));
             traced::asked(callers, "");
-            self.queue.admit(&tenant)?;
+            self.check_queue_enabled(&tenant)?;
             let running = self.metrics.begin(&tenant, Op::Traces);
             let mut attempts = 1;
             let response = loop {

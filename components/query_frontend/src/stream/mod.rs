@@ -8,8 +8,8 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use prost::Message;
+use vivace_config::types::Duration;
 use vivace_protocol::access::Grant;
-use vivace_protocol::internal::Caller;
 use vivace_protocol::tempopb::{
     QueryInstantRequest, QueryRangeRequest, SearchRequest, SearchTagValuesRequest,
     SearchTagsRequest,
@@ -18,11 +18,10 @@ use vivace_shards::Class;
 use vivace_shards::grpc::{Call, Code, Sender, Server, Status};
 
 use crate::api::Api;
+use crate::error::QueryError;
 use crate::execute::TagsOf;
 use crate::params::{Asked, Extent, RawMetrics, RawSearch, RawTags};
-use crate::query_log::{self, QueryLog};
-use crate::source::tenant_label;
-use crate::stats::QueryStats;
+use crate::query_log;
 
 const MILLI: u64 = 1_000_000;
 
@@ -75,33 +74,97 @@ fn method<M: Message + Default + 'static>(
                 format!("grpc: error unmarshalling request: {error}"),
             )
         })?;
-        let work = stream(&api, &grant.callers, query(message), &sender);
-        Rc::<QueryStats>::default().collect(work).await
+        stream(&api, &grant, query(message), &sender).await
     })
 }
 
-/// Runs a query within its timeout, and logs it.
-async fn stream(api: &Api, callers: &[Caller], query: Query, to: &Sender) -> Result<(), Status> {
+async fn stream(api: &Api, grant: &Grant, query: Query, to: &Sender) -> Result<(), Status> {
     let (messages, text) = match &query {
         Query::Search(raw) => (query_log::SEARCH, &raw.query),
         Query::Tags(raw, of) => (query_log::of_tags(*of), &raw.query),
         Query::Range(raw) => (query_log::of_metrics(false), &raw.query),
         Query::Instant(raw) => (query_log::of_metrics(true), &raw.query),
     };
-    let (tenant, text) = (tenant_label(callers), text.clone());
-    let lines = QueryLog::begin(api.slow_after(), messages, &tenant, &text);
+    let (callers, text) = (&grant.callers, text.clone());
     let is_search = matches!(query, Query::Search(_) | Query::Tags(..));
     let work = async {
+        query.check_deny_list(api)?;
         match query {
             Query::Search(raw) => api.stream_search(callers, raw, to).await,
             Query::Tags(raw, of) => api.stream_tags(callers, raw, of, to).await,
-            Query::Range(raw) => api.stream_range(callers, raw, to).await,
-            Query::Instant(raw) => api.stream_instant(callers, raw, to).await,
+            Query::Range(raw) => api.stream_metrics(callers, raw, false, to).await,
+            Query::Instant(raw) => api.stream_metrics(callers, raw, true, to).await,
         }
     };
-    let outcome = api.in_time_of(is_search, work).await;
-    lines.log(outcome.as_ref());
-    outcome.map(drop).map_err(|error| error.grpc())
+    api.serve_call(grant, (messages, &text), is_search, Box::pin(work))
+        .await
+}
+
+impl Query {
+    /// Parameters are sorted by name, and times are in seconds.
+    fn check_deny_list(&self, api: &Api) -> Result<(), QueryError> {
+        let seconds =
+            |time: Asked| [time.start, time.end].map(|nanos| nanos.unwrap_or(0) / MILLI / 1000);
+        match self {
+            Self::Search(raw) => {
+                let ([start, end], limit, spss) = (
+                    seconds(raw.time),
+                    raw.limit.unwrap_or(0),
+                    raw.spans_per_set.unwrap_or(0),
+                );
+                let tags =
+                    Vec::from_iter(raw.tags.iter().map(|(key, value)| format!("{key}={value}")))
+                        .join(" ");
+                api.check_deny_list_as(
+                    "/api/search",
+                    &[
+                        ("end", &end),
+                        ("limit", &limit),
+                        ("q", &raw.query),
+                        ("spss", &spss),
+                        ("start", &start),
+                        ("tags", &tags),
+                    ],
+                )
+            }
+            Self::Tags(raw, of) => {
+                let [start, end] = seconds(
+                    raw.extent
+                        .as_ref()
+                        .map(|extent| extent.time)
+                        .unwrap_or_default(),
+                );
+                api.check_deny_list_as(
+                    &of.path(&raw.name),
+                    &[
+                        ("end", &end),
+                        ("q", &raw.query),
+                        ("scope", &raw.scope),
+                        ("start", &start),
+                    ],
+                )
+            }
+            Self::Range(raw) | Self::Instant(raw) => {
+                let ([start, end], step) = (
+                    seconds(raw.time),
+                    Duration::from_nanos(raw.step.cast_signed()),
+                );
+                let path = match self {
+                    Self::Range(_) => "/api/metrics/query_range",
+                    _ => "/api/metrics/query",
+                };
+                api.check_deny_list_as(
+                    path,
+                    &[
+                        ("end", &end),
+                        ("q", &raw.query),
+                        ("start", &start),
+                        ("step", &step),
+                    ],
+                )
+            }
+        }
+    }
 }
 
 fn search(request: SearchRequest) -> RawSearch {

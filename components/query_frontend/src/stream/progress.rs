@@ -1,13 +1,15 @@
 //! The methods: jobs run for a while, what is new is sent, and so on until the whole answer is there.
 
+use std::cell::{Cell, RefCell};
+
 use bytes::Bytes;
 use prost::Message as _;
 use vivace_engine::FoundTags;
 use vivace_protocol::internal::{Caller, Gaps};
 use vivace_protocol::tempopb::{
-    MetadataMetrics, PartialStatus, QueryInstantResponse, QueryRangeResponse, SearchMetrics,
-    SearchResponse, SearchTagValuesResponse, SearchTagValuesV2Response, SearchTagsResponse,
-    SearchTagsV2Response, SearchTagsV2Scope, TraceSearchMetadata,
+    MetadataMetrics, SearchMetrics, SearchResponse, SearchTagValuesResponse,
+    SearchTagValuesV2Response, SearchTagsResponse, SearchTagsV2Response, SearchTagsV2Scope,
+    TraceSearchMetadata,
 };
 use vivace_query_metrics::Outcome;
 use vivace_shards::breathe;
@@ -15,20 +17,20 @@ use vivace_shards::grpc::Sender;
 use vivace_shards::memory::{Kind, charge};
 use vivace_shards::time::Instant;
 
-use super::packets::{split, split_by};
+use super::packets::{encode_list, split, split_by};
 use super::series::{Sent, only_grows};
 use super::wire;
+use crate::answer::Encoded;
 use crate::answers::{known, with_intrinsics};
 use crate::api::Api;
 use crate::convert;
 use crate::error::QueryError;
 use crate::execute::TagsOf;
 use crate::limits::STREAM_PERIOD;
-use crate::metrics::Op;
-use crate::params::{RawMetrics, RawSearch, RawTags, What};
+use crate::params::{RawMetrics, RawSearch, RawTags};
 use crate::partial;
-use crate::run::Progress;
-use crate::source::tenant_label;
+use crate::run::{Progress, TenantTrace, discard};
+use crate::schedule::{Scheduled, Submission};
 
 /// Bytes of the members that are not lists, more than they ever take.
 const STATUS_BYTES: usize = 512;
@@ -53,6 +55,13 @@ async fn send(to: &Sender, packets: Vec<Bytes>) -> Result<(), QueryError> {
     Ok(())
 }
 
+/// Sends the whole answer.
+async fn send_last(to: &Sender, encoded: Encoded) -> Result<Progress, QueryError> {
+    send(to, encoded.parts).await?;
+    partial::count(&encoded.progress.gaps);
+    Ok(encoded.progress)
+}
+
 impl Api {
     fn packet_bytes(&self) -> usize {
         let queries = self.deps.queries.as_ref();
@@ -68,51 +77,68 @@ impl Api {
         to: &Sender,
     ) -> Result<Progress, QueryError> {
         let plan = self.plan_search(callers, raw)?;
-        let running = self.metrics.begin(&tenant_label(callers), Op::Search);
-        let run = self.anew(async || {
-            let mut run = self.search(callers, &plan).await?;
-            let mut told = 0;
+        // They outlast an attempt.
+        let (streamed, memory) = (
+            RefCell::new(Vec::<TenantTrace>::new()),
+            RefCell::new(charge(0, Kind::Query)),
+        );
+        let told = Cell::new(0);
+        let attempt = async |query: &Scheduled<'_>| {
+            let mut run = self.search(query, &plan).await?;
+            // A trace that was sent twice has changed, so the last one counts.
+            let count = streamed.borrow().len();
+            run.resume((0..count).rev().map(|at| streamed.borrow()[at].clone()))
+                .await;
             while !run.advance(next_time()).await? {
-                let news = run.news().await?;
-                let progress = interim(run.progress());
+                let (news, progress) = (run.news().await?, interim(run.progress()));
                 let completed = progress.shown().completed_jobs;
-                if news.is_empty() && completed == told {
+                if news.is_empty() && completed <= told.get() {
                     continue;
                 }
-                told = completed;
+                told.set(completed);
                 let traces = self.traces(callers, &news, plan.legacy).await;
-                let packets = self.search_packets(traces, &progress);
-                run.during(send(to, packets)).await?;
+                let packets = self.search_packets(traces, &progress).await;
+                for trace in news {
+                    let bytes = memory.borrow().bytes() + trace.1.memory_bytes() as u64;
+                    memory.borrow_mut().resize(bytes);
+                    streamed.borrow_mut().push(trace);
+                    breathe().await;
+                }
+                run.during(query.wait_for_client(send(to, packets))).await?;
             }
-            Ok(run)
-        });
-        let run = run.await?;
-        let progress = run.progress();
-        let _charge = run.charge_answer()?;
-        let traces = self.traces(callers, &run.answer(), plan.legacy).await;
-        drop(run);
-        send(to, self.search_packets(traces, &progress)).await?;
-        let objective = self.queries()?.config.search.objective;
-        partial::count(&progress.gaps);
-        running.complete(progress.cost.inspected_bytes, objective);
-        Ok(progress)
+            let (page, progress) = run.finish().await?;
+            let traces = self.traces(callers, &page.traces, plan.legacy).await;
+            discard(page.traces).await;
+            Ok(Encoded::messages(
+                self.search_packets(traces, &progress).await,
+                page.charge,
+                progress,
+            ))
+        };
+        let encoded = self
+            .schedule(callers, Submission::search(&plan, None), attempt)
+            .await?;
+        discard(streamed.into_inner()).await;
+        drop(memory);
+        send_last(to, encoded).await
     }
 
-    fn search_packets(&self, traces: Vec<TraceSearchMetadata>, progress: &Progress) -> Vec<Bytes> {
+    async fn search_packets(
+        &self,
+        traces: Vec<TraceSearchMetadata>,
+        progress: &Progress,
+    ) -> Vec<Bytes> {
         let metrics: SearchMetrics = convert::search_metrics(progress);
         let (status, message) = partial::status(&progress.gaps);
         let fixed = metrics.encoded_len() + message.len() + STATUS_BYTES;
-        let pieces = split(traces, fixed, self.packet_bytes()).into_iter();
-        let messages = pieces.map(|traces| {
-            wire(&SearchResponse {
-                traces,
-                metrics: Some(metrics.clone()),
-                next_cursor: String::new(),
-                status,
-                message: message.clone(),
-            })
-        });
-        messages.collect()
+        let rest = SearchResponse {
+            traces: Vec::new(),
+            metrics: Some(metrics),
+            next_cursor: String::new(),
+            status,
+            message,
+        };
+        encode_list(traces, &rest, self.packet_bytes().saturating_sub(fixed)).await
     }
 
     pub(super) async fn stream_tags(
@@ -123,29 +149,35 @@ impl Api {
         to: &Sender,
     ) -> Result<Progress, QueryError> {
         let plan = self.plan_tags(callers, &raw, of)?;
-        let running = self.metrics.begin(&tenant_label(callers), Op::Metadata);
-        let run = self.anew(async || {
-            let mut run = self.tags(callers, &plan).await?;
+        let streamed = RefCell::new(FoundTags::default());
+        let attempt = async |query: &Scheduled<'_>| {
+            let mut run = self.tags(query, &plan).await?;
+            let earlier = streamed.borrow().clone();
+            run.resume(earlier).await;
             while !run.advance(next_time()).await? {
                 let news = run.news();
                 if news == FoundTags::default() {
                     continue;
                 }
                 let packets = self.tag_packets(of, &news, false, &interim(run.progress()));
-                run.during(send(to, packets)).await?;
+                streamed.borrow_mut().names.extend(news.names);
+                streamed.borrow_mut().values.extend(news.values);
+                run.during(query.wait_for_client(send(to, packets))).await?;
             }
-            Ok(run)
-        });
-        let run = run.await?;
-        let progress = run.progress();
-        let found = known(&plan, run.answer());
-        drop(run);
-        let intrinsics = with_intrinsics(&plan) && matches!(plan.what, What::Names(_));
-        send(to, self.tag_packets(of, &found, intrinsics, &progress)).await?;
-        let objective = self.queries()?.config.search.metadata_objective;
-        partial::count(&progress.gaps);
-        running.complete(progress.cost.inspected_bytes, objective);
-        Ok(progress)
+            let (progress, found) = (run.progress(), known(&plan, run.into_answer().await));
+            let parts = self.tag_packets(of, &found, with_intrinsics(&plan), &progress);
+            Ok(Encoded {
+                parts,
+                progress,
+                ..Encoded::default()
+            })
+        };
+        send_last(
+            to,
+            self.schedule(callers, Submission::tags(&raw, &plan), attempt)
+                .await?,
+        )
+        .await
     }
 
     fn tag_packets(
@@ -218,110 +250,80 @@ impl Api {
         }
     }
 
-    pub(super) async fn stream_range(
+    /// `is_instant`: the messages are those of `MetricsQueryInstant`.
+    pub(super) async fn stream_metrics(
         &self,
         callers: &[Caller],
         raw: RawMetrics,
+        is_instant: bool,
         to: &Sender,
     ) -> Result<Progress, QueryError> {
-        self.stream_metrics(callers, &raw, to, async |outcome, progress, sent| {
-            let mut whole = convert::range(outcome, progress).await;
-            if let Some(sent) = sent {
-                whole.series = sent.news(whole.series).await;
-                whole.status = PartialStatus::Complete as i32;
-                whole.message.clear();
-            }
-            self.range_packets(whole).await
-        })
-        .await
-    }
-
-    pub(super) async fn stream_instant(
-        &self,
-        callers: &[Caller],
-        raw: RawMetrics,
-        to: &Sender,
-    ) -> Result<Progress, QueryError> {
-        self.stream_metrics(callers, &raw, to, async |outcome, progress, sent| {
-            let mut whole = convert::instant(outcome, progress);
-            if let Some(sent) = sent {
-                whole.series = sent.instant_news(whole.series);
-                whole.status = PartialStatus::Complete as i32;
-                whole.message.clear();
-            }
-            self.instant_packets(whole)
-        })
-        .await
-    }
-
-    /// `packets` makes messages of the series that are not in `Sent`, or of all.
-    async fn stream_metrics(
-        &self,
-        callers: &[Caller],
-        raw: &RawMetrics,
-        to: &Sender,
-        packets: impl AsyncFn(&Outcome, &Progress, Option<&mut Sent>) -> Vec<Bytes>,
-    ) -> Result<Progress, QueryError> {
-        let call = self.plan_metrics(callers, raw)?;
-        let running = self.metrics.begin(&tenant_label(callers), Op::Metrics);
-        let grows = only_grows(&call.query, call.question.request.max_series);
-        let run = self.anew(async || {
-            let mut run = self.metrics(callers, &call).await?;
-            let mut sent = Sent::default();
-            let mut told = 0;
+        let call = self.plan_metrics(callers, &raw)?;
+        let told = Cell::new(0);
+        let attempt = async |query: &Scheduled<'_>| {
+            let call = query.current_plan(&call, || self.plan_metrics(callers, &raw))?;
+            // After a restart, the series so far would be smaller than those that the client has.
+            let sends_series =
+                told.get() == 0 && only_grows(&call.query, call.question.request.max_series);
+            let (mut run, mut sent) = (self.metrics(query, &call).await?, Sent::default());
             while !run.advance(next_time()).await? {
                 let progress = interim(run.progress());
-                if progress.completed_jobs == told {
+                if progress.completed_jobs <= told.get() {
                     continue;
                 }
-                told = progress.completed_jobs;
+                told.set(progress.completed_jobs);
                 // Held until the next message.
-                let (outcome, _charge) = match grows {
+                let (outcome, _charge) = match sends_series {
                     true => run.outcome().await?,
                     false => (Outcome::default(), charge(0, Kind::Query)),
                 };
-                let packets = packets(&outcome, &progress, Some(&mut sent)).await;
-                run.during(send(to, packets)).await?;
+                let packets = self
+                    .series_packets(outcome, &progress, is_instant, Some(&mut sent))
+                    .await;
+                run.during(query.wait_for_client(send(to, packets))).await?;
             }
-            Ok(run)
-        });
-        let mut run = run.await?;
-        let progress = run.progress();
-        let (outcome, _charge) = run.outcome().await?;
-        drop(run);
-        send(to, packets(&outcome, &progress, None).await).await?;
-        let objective = self.queries()?.config.metrics.objective;
-        partial::count(&progress.gaps);
-        running.complete(progress.cost.inspected_bytes, objective);
-        Ok(progress)
+            sent.discard().await;
+            let (outcome, charge, progress) = run.finish().await?;
+            Ok(Encoded::messages(
+                self.series_packets(outcome, &progress, is_instant, None)
+                    .await,
+                charge,
+                progress,
+            ))
+        };
+        let submission =
+            Submission::metrics(&raw.query, &call, format!("stream {is_instant} {raw:?}"));
+        send_last(to, self.schedule(callers, submission, attempt).await?).await
     }
 
-    async fn range_packets(&self, whole: QueryRangeResponse) -> Vec<Bytes> {
-        let fixed = whole.message.len() + STATUS_BYTES;
-        let mut packets = Vec::new();
-        for series in split(whole.series, fixed, self.packet_bytes()) {
-            packets.push(wire(&QueryRangeResponse {
-                series,
-                metrics: whole.metrics.clone(),
-                status: whole.status,
-                message: whole.message.clone(),
-            }));
-            breathe().await;
+    /// Makes messages of what is not in `sent`, or of all series.
+    async fn series_packets(
+        &self,
+        mut outcome: Outcome,
+        progress: &Progress,
+        is_instant: bool,
+        sent: Option<&mut Sent>,
+    ) -> Vec<Bytes> {
+        if sent.is_some() {
+            (outcome.partial, outcome.lowered) = (None, None);
         }
-        packets
-    }
-
-    fn instant_packets(&self, whole: QueryInstantResponse) -> Vec<Bytes> {
-        let fixed = whole.message.len() + STATUS_BYTES;
-        let pieces = split(whole.series, fixed, self.packet_bytes()).into_iter();
-        let messages = pieces.map(|series| {
-            wire(&QueryInstantResponse {
-                series,
-                metrics: whole.metrics.clone(),
-                status: whole.status,
-                message: whole.message.clone(),
-            })
-        });
-        messages.collect()
+        let list_bytes = |message: &str| {
+            self.packet_bytes()
+                .saturating_sub(message.len() + STATUS_BYTES)
+        };
+        if is_instant {
+            let mut rest = convert::instant(outcome, progress).await;
+            let mut series = std::mem::take(&mut rest.series);
+            if let Some(sent) = sent {
+                series = sent.instant_news(series).await;
+            }
+            return encode_list(series, &rest, list_bytes(&rest.message)).await;
+        }
+        let mut rest = convert::range(outcome, progress).await;
+        let mut series = std::mem::take(&mut rest.series);
+        if let Some(sent) = sent {
+            series = sent.news(series).await;
+        }
+        encode_list(series, &rest, list_bytes(&rest.message)).await
     }
 }

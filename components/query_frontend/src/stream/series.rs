@@ -1,6 +1,6 @@
 //! What is new in series since they were sent last.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use prost::Message as _;
 use vivace_protocol::tempopb::{InstantSeries, KeyValue, TimeSeries};
@@ -22,7 +22,7 @@ pub fn only_grows(query: &Query, max_series: u32) -> bool {
 
 /// Series by their labels, with what was sent of them.
 #[derive(Default)]
-pub struct Sent(HashMap<Vec<u8>, HashMap<i64, u64>>);
+pub struct Sent(BTreeMap<Vec<u8>, HashMap<i64, u64>>);
 
 fn key(labels: &[KeyValue]) -> Vec<u8> {
     let mut key = Vec::new();
@@ -52,12 +52,22 @@ impl Sent {
     }
 
     /// The same for series of one value.
-    pub fn instant_news(&mut self, mut series: Vec<InstantSeries>) -> Vec<InstantSeries> {
-        series.retain(|one| {
-            let bits = one.value.to_bits();
-            let known = self.0.entry(key(&one.labels)).or_default();
-            known.insert(0, bits) != Some(bits)
-        });
-        series
+    pub async fn instant_news(&mut self, series: Vec<InstantSeries>) -> Vec<InstantSeries> {
+        let mut news = Vec::new();
+        for one in series {
+            let (known, bits) = (
+                self.0.entry(key(&one.labels)).or_default(),
+                one.value.to_bits(),
+            );
+            if known.insert(0, bits) != Some(bits) {
+                news.push(one);
+            }
+            breathe().await;
+        }
+        news
+    }
+
+    pub async fn discard(self) {
+        crate::run::discard(self.0).await;
     }
 }

@@ -1,5 +1,6 @@
 //! The query API in the simulated world, over a scripted source.
 
+mod crowd;
 mod http;
 mod pages;
 mod schedule;

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use vivace_query_frontend::QueryConfig;
 use vivace_shards::time::{sleep, timeout, unix_nanos};
 use vivace_shards::{Class, spawn};
 
@@ -10,17 +9,10 @@ use crate::support::*;
 
 const SEARCH: &str = "/api/search?q=%7B%7D&limit=2";
 
-fn few(running: usize) -> QueryConfig {
-    QueryConfig {
-        running_jobs: running,
-        ..config()
-    }
-}
-
 #[test]
 fn a_search_stops_when_it_has_enough() {
     simulate(async || {
-        let world = World::start(few(1));
+        let world = World::with_slots(config(), 1);
         let steps = vec![
             step("one", 10, 900, vec![trace(1, 800)]),
             step("two", 10, 800, vec![trace(2, 700), trace(3, 600)]),
@@ -43,7 +35,7 @@ fn a_search_stops_when_it_has_enough() {
 #[test]
 fn traces_that_do_not_match_as_a_whole_make_room_for_others() {
     simulate(async || {
-        let world = World::start(few(1));
+        let world = World::with_slots(config(), 1);
         let steps = vec![
             step(
                 "one",
@@ -67,7 +59,7 @@ fn traces_that_do_not_match_as_a_whole_make_room_for_others() {
 #[test]
 fn the_most_recent_traces_are_waited_for() {
     simulate(async || {
-        let world = World::start(few(8));
+        let world = World::with_slots(config(), 8);
         let steps = vec![
             // The newest data answers last.
             step("live", 300, u64::MAX, vec![trace(1, 900)]),
@@ -90,7 +82,7 @@ fn the_most_recent_traces_are_waited_for() {
 #[test]
 fn any_traces_are_not_waited_for() {
     simulate(async || {
-        let world = World::start(few(8));
+        let world = World::with_slots(config(), 8);
         let steps = vec![
             step("slow", 300, 950, vec![trace(1, 900)]),
             step("block", 10, 600, vec![trace(2, 600), trace(3, 500)]),
@@ -105,7 +97,7 @@ fn any_traces_are_not_waited_for() {
 #[test]
 fn tenants_take_turns() {
     simulate(async || {
-        let world = World::start(few(1));
+        let world = World::with_slots(config(), 1);
         let names = ["a1", "a2", "a3", "a4", "a5", "a6"];
         let steps = names.map(|name| step(name, 100, 900, Vec::new()));
         world.script.set("a", steps.into());
@@ -116,11 +108,7 @@ fn tenants_take_turns() {
                 step("b2", 100, 900, Vec::new()),
             ],
         );
-        let (one, script) = (world.address, world.script.clone());
-        let world = std::rc::Rc::new(World {
-            script,
-            address: one,
-        });
+        let world = std::rc::Rc::new(world);
         let other = std::rc::Rc::clone(&world);
         let long = spawn(
             Class::Query,
@@ -129,8 +117,8 @@ fn tenants_take_turns() {
         sleep(Duration::from_millis(50)).await;
         assert_eq!(world.get("b", SEARCH).await.status, 200);
         let begun = world.script.begun();
-        // b came when a1 ran and a2 had asked already; from then on they take turns.
-        assert_eq!(begun[..5], ["a1", "a2", "b1", "a3", "b2"]);
+        // b came when a1 ran, and has had its share since.
+        assert_eq!(begun, ["a1", "b1", "a2", "b2", "a3"]);
         assert_eq!(long.await, 200);
         assert_eq!(world.script.begun().len(), 8);
     });
@@ -139,16 +127,13 @@ fn tenants_take_turns() {
 #[test]
 fn so_many_jobs_run_at_once() {
     simulate(async || {
-        let world = World::start(few(3));
+        let world = World::with_slots(config(), 3);
         let steps: Vec<Step> = (0..20).map(|_| step("x", 10, 1, Vec::new())).collect();
         world.script.set("a", steps.clone());
         world.script.set("b", steps);
         let answer = world.get("a|b", SEARCH).await;
         assert_eq!(answer.json()["metrics"]["completedJobs"], 40);
         assert_eq!(world.script.0.most_running.get(), 3);
-        let mut narrow = config();
-        narrow.search.concurrent_jobs = 2;
-        assert!(narrow.running_jobs > 2);
     });
 }
 
@@ -210,34 +195,9 @@ fn a_failed_job_ends_the_query_and_its_other_jobs() {
 }
 
 #[test]
-fn a_tenant_may_have_so_many_jobs_waiting() {
-    simulate(async || {
-        let world = std::rc::Rc::new(World::start(QueryConfig {
-            max_outstanding_per_tenant: 10,
-            ..few(1)
-        }));
-        let steps: Vec<Step> = (0..15).map(|_| step("x", 100, 1, Vec::new())).collect();
-        world.script.set("a", steps);
-        world.script.set("b", vec![step("y", 1, 1, Vec::new())]);
-        let other = std::rc::Rc::clone(&world);
-        let first = spawn(
-            Class::Query,
-            async move { other.get("a", SEARCH).await.status },
-        );
-        sleep(Duration::from_millis(50)).await;
-        let answer = world.get("a", SEARCH).await;
-        assert_eq!((answer.status, answer.text()), (429, "job queue full"));
-        // Others are not concerned, and the query that was there first goes on.
-        assert_eq!(world.get("b", SEARCH).await.status, 200);
-        assert_eq!(first.await, 200);
-        assert_eq!(world.get("a", SEARCH).await.status, 200);
-    });
-}
-
-#[test]
 fn a_client_that_goes_away_stops_the_jobs() {
     simulate(async || {
-        let world = World::start(few(2));
+        let world = World::with_slots(config(), 2);
         let steps = ["one", "two", "three"].map(|name| step(name, 5000, 1, Vec::new()));
         world.script.set("a", steps.into());
         let gone = timeout(Duration::from_millis(100), world.get("a", SEARCH)).await;
@@ -269,7 +229,7 @@ fn a_query_has_so_much_time() {
 #[test]
 fn a_job_may_wait_for_those_before_it() {
     simulate(async || {
-        let world = World::start(few(1));
+        let world = World::with_slots(config(), 1);
         // The last one has the newest data, but must not begin before the others.
         let steps = vec![
             step("one", 10, 900, Vec::new()),

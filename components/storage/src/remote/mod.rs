@@ -9,6 +9,7 @@ mod federation;
 mod gcs;
 mod gcs_emulator;
 mod kms_context;
+pub(crate) mod last_retry;
 mod related;
 mod resumable;
 mod s3;

@@ -105,6 +105,10 @@ impl Service {
         loop {
             attempts += 1;
             let answer = self.attempt(request.clone(), for_store).await;
+            let response = answer
+                .as_ref()
+                .ok()
+                .map(|(parts, body)| (parts.status, body.clone()));
             let judged = answer.and_then(|(parts, bytes)| {
                 match for_store {
                     true => verdict::of_store(&request, &parts, &bytes)?,
@@ -117,6 +121,7 @@ impl Service {
                 Err(Trouble::Final(failure)) => return Err(failure),
                 Err(Trouble::Passing(text)) => text,
             };
+            super::last_retry::record(response.as_ref().map(|(status, body)| (*status, &body[..])));
             let pause = self.patience.pause(attempts);
             let within = started.elapsed();
             if attempts >= most_attempts || within + pause > self.patience.total {

@@ -176,7 +176,13 @@ impl Sequence<'_> {
         let shards =
             self.keep(live_store::start_microservice(shard, live, cluster, &querier).await?);
         let redactions = Arc::clone(&process.store.redactions);
-        (self.queries).connect(shards, querier, Arc::clone(&cluster.shortfalls), redactions);
+        (self.queries).connect(
+            shards,
+            querier,
+            Arc::clone(&cluster.shortfalls),
+            redactions,
+            &crate::version::build(),
+        );
         if shard.id == 0 {
             self.add(live_store::own_partition(shard, cluster).await?);
         }
@@ -218,7 +224,13 @@ impl Sequence<'_> {
             shard, cluster, inboxes, blocklist, &querier,
         )?);
         let redactions = Arc::clone(&process.store.redactions);
-        (self.queries).connect(shards, querier, Arc::clone(&cluster.shortfalls), redactions);
+        (self.queries).connect(
+            shards,
+            querier,
+            Arc::clone(&cluster.shortfalls),
+            redactions,
+            &crate::version::build(),
+        );
         self.wait_for_all_shards().await;
         Ok(())
     }
@@ -310,8 +322,14 @@ impl Sequence<'_> {
         shard.set(Module::Server, State::Starting);
         let policies = process.policies.clone();
         let is_sampled = move |tenant: &str| policies.has_or_had(tenant);
-        let frontend = (shard.target.has(Module::QueryFrontend))
-            .then(|| vivace_query_frontend_io::frontend(&shard.limits, &self.sources, is_sampled));
+        let frontend = (shard.target.has(Module::QueryFrontend)).then(|| {
+            vivace_query_frontend_io::frontend(
+                &shard.limits,
+                &self.sources,
+                &process.queries,
+                is_sampled,
+            )
+        });
         let serves_peers = matches!(
             shard.target,
             Target::Querier | Target::LiveStore | Target::Replica

@@ -11,12 +11,15 @@ mod table;
 use std::sync::Arc;
 
 use http::{Method, StatusCode};
+use vivace_gateway::AUDIT_TARGET_HEADER;
+use vivace_query_frontend::add_status_routes;
 use vivace_shards::http::{Methods, RequestContext, Response, Router, response};
 
 pub use cluster::add_downscale;
 pub use table::ascii_table;
 
 use crate::cluster::Cluster;
+use crate::modules::Module;
 use crate::process::Process;
 use crate::target::Target;
 use crate::version;
@@ -63,6 +66,10 @@ pub fn add_routes(router: Router, process: &Arc<Process>) -> Router {
             "status_backendscheduler",
             async move |request: RequestContext| jobs::scheduler(&jobs_of, &request).await,
         ),
+    };
+    let router = match process.target.has(Module::QueryFrontend) {
+        true => add_status_routes(router, &process.queries.scheduler, AUDIT_TARGET_HEADER),
+        false => router,
     };
     let mut router = router
         .route(Methods::Any, "/ready", "ready", async move |_| {

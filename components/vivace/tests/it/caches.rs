@@ -76,7 +76,7 @@ fn a_search_finds_in_the_cache_what_another_has_found_in_blocks() -> Result {
         return Ok(());
     };
     let server = Server::with_yaml(format!(
-        "cache: {{caches: [{{roles: [frontend-search], memcached: {{addresses: '127.0.0.1:{port}', timeout: 1s}}}}]}}\n{QUICK}\
+        "query_frontend: {{result_cache: false}}\ncache: {{caches: [{{roles: [frontend-search], memcached: {{addresses: '127.0.0.1:{port}', timeout: 1s}}}}]}}\n{QUICK}\
              backend_scheduler: {{local_work_path: ./scheduler, maintenance_interval: 100ms, provider: {{redaction: {{poll_interval: 100ms, rescan_delay: 200ms}}}}}}\n"
     ))?;
     let [a, b, c] = ["a", "b", "c"].map(|digit| digit.repeat(32));

@@ -155,7 +155,7 @@ block! {
 block! {
     /// Takes queries, divides them into jobs, merges the answers.
     pub struct QueryFrontend {
-        /// Maximum number of queued jobs per tenant. Beyond it, queries fail with 429.
+        /// Maximum number of waiting queries per tenant, in each query frontend. Beyond it, queries fail with 429.
         max_outstanding_per_tenant: u32 = 2000;
         /// Jobs in one message to a querier.
         #[effect(unused(why::OWN_PACE))]
@@ -165,6 +165,9 @@ block! {
         /// Log only queries that take at least this long, with one line each. 0 logs every query with Tempo's lines.
         #[effect(own())]
         log_queries_longer_than: Duration;
+        /// Run equal queries and jobs once, and cache the results of jobs in memory, within `memory.block_cache`.
+        #[effect(own())]
+        result_cache: bool = true;
         /// Maximum number of retries of a failed job.
         max_retries: u32 = 2;
         search: FrontendSearch;

@@ -109,6 +109,12 @@ block! {
         max_search_duration: PromDuration;
         /// Maximum time range of a metrics query. 0 means `query_frontend.metrics.max_duration`.
         max_metrics_duration: PromDuration;
+        /// Maximum number of queries that run at once, in each query frontend. Further ones wait. 0 means no limit.
+        #[effect(own())]
+        max_concurrent_queries: u32;
+        /// Maximum number of series in the response to a metrics query. 0 means `query_frontend.metrics.max_response_series`.
+        #[effect(own())]
+        max_response_series: u32;
         /// Allow TraceQL hints that change how a query is executed.
         unsafe_query_hints: bool;
         /// Pad trace IDs in responses with leading zeros to 32 hex digits.

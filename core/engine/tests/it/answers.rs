@@ -221,5 +221,6 @@ pub fn trace_result(run: &Run<'_>, sets: &[Set], spans_per_set: usize) -> TraceR
             .collect(),
         span_sets: sets.iter().map(set_result).collect(),
         sort_key_block: None,
+        extent: Default::default(),
     }
 }

@@ -94,6 +94,20 @@ impl MetricsPlan {
         leaves.map(|pair| of_leaf(pair) as u64).sum()
     }
 
+    /// Returns the most samples that a final `topk` or `bottomk` leaves.
+    pub fn max_ranked_samples(&self) -> Option<u64> {
+        let Node::Stages { stages, .. } = &self.root else {
+            return None;
+        };
+        let kept = stages.iter().filter_map(|stage| match stage {
+            second_stage::Stage::Top(count) | second_stage::Stage::Bottom(count) => {
+                Some(*count as u64)
+            }
+            second_stage::Stage::Filter(..) => None,
+        });
+        Some(kept.min()?.saturating_mul(self.intervals.into()))
+    }
+
     fn rows(&self, node: &Node, partials: &Partials, cut: &mut Cut) -> Vec<Row> {
         match node {
             Node::Leaf(number) => {

@@ -3,6 +3,7 @@
 use std::ops::RangeInclusive;
 
 use vivace_columns::{Bitmap, Chunk, Selection};
+use vivace_pause::Pause;
 
 use super::Aggregate;
 use super::exemplars::{ExemplarSearch, Need};
@@ -160,8 +161,8 @@ impl RollupAdder<'_> {
     }
 
     /// Has to follow each page, so that histograms stay within their limit. Returns the memory of the partial results.
-    pub fn end_page(&mut self) -> usize {
-        self.partials.fit_scale();
+    pub async fn end_page(&mut self, pause: Pause) -> usize {
+        self.partials.fit_scale(pause).await;
         self.partials.memory_bytes()
     }
 }

@@ -20,6 +20,7 @@ use rkyv::{Portable, Serialize};
 use thiserror::Error;
 use vivace_query_metrics::MetricsPlan;
 use vivace_traceql::wire::Damage;
+use xxhash_rust::xxh64::xxh64;
 
 pub use self::gaps::{split_gaps, with_gaps};
 use self::job::{ArchivedJobForm, JobForm};
@@ -78,8 +79,23 @@ pub fn decode_job(message: &Bytes) -> Result<(QueryJob, Source), WireError> {
 
 /// Takes some microseconds for each group or trace, and so does reading: large ones belong beside the shard (`shards::side`).
 pub fn encode_partial(partial: &Partial) -> Result<Bytes, WireError> {
-    let sources = partial::encode_sources(&partial.cost.sources);
-    encode_with(&sources, &PartialForm::from(partial), &[])
+    encode_with(
+        &partial::encode_prefix(&partial.cost, None),
+        &PartialForm::from(partial),
+        &[],
+    )
+}
+
+/// The same for a query frontend, with the job's CPU time and the build of this process.
+pub fn encode_partial_of_build(partial: &Partial, build: &str) -> Result<Bytes, WireError> {
+    let prefix = partial::encode_prefix(&partial.cost, Some(xxh64(build.as_bytes(), 0)));
+    encode_with(&prefix, &PartialForm::from(partial), &[])
+}
+
+/// Whether a partial result says that this build has made it.
+pub fn is_of_build(message: &[u8], build: &str) -> bool {
+    let run = message.get(1..).and_then(partial::decode_run);
+    run.is_some_and(|(_, hash)| hash == xxh64(build.as_bytes(), 0))
 }
 
 /// `plan` is that of the query, if it is one for metrics.
@@ -87,6 +103,7 @@ pub fn decode_partial(message: &Bytes, plan: Option<&MetricsPlan>) -> Result<Par
     let form: &ArchivedPartialForm = form_of(message)?;
     let mut partial = form.read(plan)?;
     partial.cost.sources = partial::decode_sources(&message[1..]);
+    partial.cost.cpu_time = partial::decode_run(&message[1..]).unwrap_or_default().0;
     Ok(partial)
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use rkyv::vec::ArchivedVec;
 use rkyv::{Archive, Serialize};
@@ -120,18 +121,38 @@ impl From<&Partial> for PartialForm {
 /// Marks the [`Sources`] between the version and the form. A form is read from its end, so releases up to 0.3 never look there.
 const SOURCES: [u8; 8] = *b"\xffsources";
 
+/// Follows the sources, and precedes the job's CPU time in nanoseconds and a hash of the build that has run it.
+const RUN: [u8; 8] = *b"\xffjob run";
+
 /// Returns the bytes that precede the form.
-pub(super) fn encode_sources(sources: &Sources) -> Vec<u8> {
-    if *sources == Sources::default() {
-        return Vec::new();
+pub(super) fn encode_prefix(cost: &Cost, build: Option<u64>) -> Vec<u8> {
+    let (sources, mut words) = (&cost.sources, Vec::new());
+    if *sources != Sources::default() || build.is_some() {
+        words.push(SOURCES);
+        words.extend(
+            [
+                sources.rollup_spans,
+                sources.projection_spans,
+                sources.scan_reasons,
+            ]
+            .map(u64::to_le_bytes),
+        );
     }
-    let numbers = [
-        sources.rollup_spans,
-        sources.projection_spans,
-        sources.scan_reasons,
-    ]
-    .map(u64::to_le_bytes);
-    [&SOURCES, numbers.as_flattened()].concat()
+    if let Some(build) = build {
+        words.push(RUN);
+        words.extend([cost.cpu_time.as_nanos() as u64, build].map(u64::to_le_bytes));
+    }
+    words.into_flattened()
+}
+
+pub(super) fn decode_run(after_version: &[u8]) -> Option<(Duration, u64)> {
+    match *after_version.as_chunks().0 {
+        [SOURCES, _, _, _, RUN, nanos, build, ..] => Some((
+            Duration::from_nanos(u64::from_le_bytes(nanos)),
+            u64::from_le_bytes(build),
+        )),
+        _ => None,
+    }
 }
 
 pub(super) fn decode_sources(after_version: &[u8]) -> Sources {
@@ -213,7 +234,7 @@ impl ArchivedPartialForm {
                 inspected_spans: self.inspected_spans.to_native(),
                 reads: self.reads.to_native(),
                 read_bytes: self.read_bytes.to_native(),
-                sources: Sources::default(),
+                ..Cost::default()
             },
         })
     }
@@ -327,6 +348,7 @@ impl ArchivedTraceForm {
             services,
             span_sets: span_sets.collect::<Result<_, _>>()?,
             sort_key_block: None,
+            extent: Default::default(),
         })
     }
 }

@@ -7,6 +7,7 @@ import { Failure } from '../parts/common'
 import { Icon } from '../parts/icon'
 import { useLoad } from '../parts/load'
 import { loadServer, type Server } from '../server'
+import { Queries } from './queries'
 import { Settings } from './settings'
 
 const EVERY = 10_000
@@ -220,6 +221,7 @@ function Status(): VNode {
             <Receivers now={now} before={before.value} />
             <Numbers server={now.server} />
           </div>
+          {!lost && <Queries prefix={now.server.http_api_prefix} refresh={now.at} />}
           <Settings prefix={now.server.http_api_prefix} />
         </>
       )}

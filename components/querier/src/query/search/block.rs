@@ -96,7 +96,7 @@ impl Querier {
             });
             let mut found = found.buffered(ROW_RANGES_AT_ONCE);
             while let Some((own, of_range)) = found.try_next().await? {
-                search.merge(own)?;
+                search.merge(own).await?;
                 cost.add(of_range);
             }
         }

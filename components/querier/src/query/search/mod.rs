@@ -110,7 +110,7 @@ pub(super) struct Search<'j> {
     apart: Option<&'j ExcludedTraces>,
     traces: Vec<TraceResult>,
     /// Positions in `traces`.
-    ids: HashMap<TraceId, usize>,
+    ids: HashMap<TraceId, usize, foldhash::fast::RandomState>,
     parts: Vec<Part>,
     /// Of `traces` and `parts`.
     memory: FoundMemory,
@@ -123,7 +123,7 @@ impl<'j> Search<'j> {
             plan,
             apart,
             traces: Vec::new(),
-            ids: HashMap::new(),
+            ids: HashMap::default(),
             parts: Vec::new(),
             memory: FoundMemory::default(),
             probes: Probes::new(&plan.needed),
@@ -151,11 +151,14 @@ impl<'j> Search<'j> {
     }
 
     /// Adds what one chunk has, and says whether that is enough.
-    fn add(&mut self, traces: Vec<TraceResult>) -> Result<ControlFlow<()>, Error> {
+    async fn add(&mut self, traces: Vec<TraceResult>) -> Result<ControlFlow<()>, Error> {
         // A trace may have parts in several chunks; one stands for it until it is completed. In an order that is the one that ranks
         // first: otherwise the job's last place could lie beyond parts that a chunk has left out.
         let order = self.plan.options.order;
+        self.traces.reserve(traces.len());
+        self.ids.reserve(traces.len());
         for trace in traces {
+            vivace_shards::breathe().await;
             let at = *self.ids.entry(trace.trace_id).or_insert(self.traces.len());
             match self.traces.get_mut(at) {
                 None => {
@@ -183,10 +186,10 @@ impl<'j> Search<'j> {
     }
 
     /// Adds what a sibling has found in later rows.
-    pub fn merge(&mut self, mut later: Self) -> Result<(), Error> {
+    pub async fn merge(&mut self, mut later: Self) -> Result<(), Error> {
         self.memory.grows(size_of_val(&later.parts[..]))?;
         self.parts.append(&mut later.parts);
-        self.add(later.traces).map(drop)
+        self.add(later.traces).await.map(drop)
     }
 
     /// Returns how many more traces it can use.
@@ -235,7 +238,9 @@ impl Shortcut for Search<'_> {
         }
         let until = self.until().map_err(VisitError::Other)?;
         let traces = masked::search(self.plan, chunk, &visible, until).await?;
-        Ok(InPlace::Done(self.add(traces).map_err(VisitError::Other)?))
+        Ok(InPlace::Done(
+            self.add(traces).await.map_err(VisitError::Other)?,
+        ))
     }
 }
 
@@ -301,6 +306,6 @@ impl Visitor for Search<'_> {
         let until = self.until().map_err(VisitError::Other)?;
         let pause = vivace_shards::breathe;
         let traces = answer(plan, chunk, matches, *options, until, pause);
-        self.add(traces.await?).map_err(VisitError::Other)
+        self.add(traces.await?).await.map_err(VisitError::Other)
     }
 }

@@ -208,7 +208,7 @@ impl<'j> RollupQuery<'j> {
                 adder.add(starts, cells, search);
             }
             memory
-                .is_now(bytes + cells.memory_bytes() + adder.end_page())
+                .is_now(bytes + cells.memory_bytes() + adder.end_page(vivace_shards::breathe).await)
                 .ok()?;
             breathe().await;
         }

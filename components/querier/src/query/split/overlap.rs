@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use futures_util::TryStreamExt;
 use futures_util::{StreamExt as _, stream};
 use uuid::Uuid;
 use vivace_block::BlockMeta;
@@ -53,6 +54,36 @@ impl Querier {
         let skip = |error: Error| error.into_gap(gaps).map(drop);
         self.overlap_with(view, elsewhere, &mut Cost::default(), skip)
             .await
+    }
+
+    /// Returns for each block of a view those of the split traces that it has, ascending.
+    #[boxed]
+    pub async fn split_by_block(
+        &self,
+        view: &TenantView,
+        split: &TraceSet,
+    ) -> Result<HashMap<Uuid, Vec<TraceId>>, Error> {
+        let (mut ids, mut runs) = (split.iter().copied(), Vec::new());
+        while ids.len() > 0 {
+            let mut run = Vec::from_iter(ids.by_ref().take(IDS_PER_RANGE));
+            run.sort_unstable();
+            runs.push(run);
+            vivace_shards::breathe().await;
+        }
+        let split = union(runs.iter().map(Vec::as_slice).collect(), usize::MAX).await;
+        let blocks = stream::iter(view.blocks.iter()).map(async |meta| {
+            let (ids, mut own) = (
+                self.block_ids(&view.tenant, meta, &mut Cost::default())
+                    .await?,
+                Vec::new(),
+            );
+            for some in split.chunks(IDS_PER_RANGE) {
+                own.extend(in_both(some, &ids).map(|(at, _)| some[at as usize]));
+                vivace_shards::breathe().await;
+            }
+            Ok((meta.block_id, own))
+        });
+        blocks.buffer_unordered(BLOCKS_AT_ONCE).try_collect().await
     }
 
     /// `skip` decides whether a block that can't be read ends the work.

@@ -6,7 +6,7 @@ use futures_util::future::try_join_all;
 use vivace_messages::{LiveRun, Message, ask_error, lookup_error};
 use vivace_model::{SpanBatch, TraceId};
 use vivace_protocol::internal::{LiveTraces, QueryJob};
-use vivace_querier::{Error, JobAnswer, runs};
+use vivace_querier::{Error, JobAnswer, Querier, runs};
 use vivace_query_frontend::{Coverage, TraceSourceError};
 
 use super::{LivePart, LiveUnit};
@@ -72,13 +72,14 @@ pub fn units(
 
 pub async fn run(
     shards: &Shards,
+    querier: &Querier,
     job: &Arc<QueryJob>,
     runs: &Arc<[LiveRun]>,
     traces: Option<LiveTraces>,
 ) -> Result<JobAnswer, TraceSourceError> {
     let (job, runs) = (Arc::clone(job), Arc::clone(runs));
     shards
-        .run(|reply| Message::QueryLive {
+        .run(querier, |reply| Message::QueryLive {
             job,
             runs,
             traces,

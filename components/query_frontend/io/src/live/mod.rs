@@ -99,7 +99,9 @@ impl LivePart {
         traces: Option<LiveTraces>,
     ) -> Result<Option<JobAnswer>, TraceSourceError> {
         match self {
-            Self::Local(shards, runs) => local::run(shards, job, runs, traces).await.map(Some),
+            Self::Local(shards, runs) => local::run(shards, querier, job, runs, traces)
+                .await
+                .map(Some),
             Self::Remote(stores, live) => {
                 remote::run((stores, coverage, live), querier, job, traces).await
             }

@@ -48,9 +48,10 @@ pub async fn run(
         }
         answer => answer?,
     };
-    answer
-        .map(|answer| partial(querier, job, &answer))
-        .transpose()
+    match answer {
+        Some(answer) => partial(querier, job, &answer).await.map(Some),
+        None => Ok(None),
+    }
 }
 
 pub async fn list(

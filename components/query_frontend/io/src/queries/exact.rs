@@ -11,10 +11,11 @@ use vivace_querier::TenantView;
 use vivace_query_frontend::{Phase, PhaseTimer, TraceSourceError};
 use vivace_shards::trace::Span;
 
-use super::deferred::DeferredTraces;
 use super::jobs::{Planner, failed};
 use super::limits::ITEMS_PER_BREATH;
+use super::split_traces::SplitTraces;
 use super::stages::{ANY_TIME, Job, job};
+use super::strategy::SplitSearch;
 use super::whole::{Finished, count};
 use crate::live::LivePart;
 
@@ -33,6 +34,7 @@ impl Planner {
     /// `view`: the query's, or that with fewer blocks. `later`: what follows this, as for `Stages::run`.
     pub async fn exact(
         self: &Rc<Self>,
+        search: SplitSearch,
         view: &TenantView,
         finished: &Finished,
         later: Option<u64>,
@@ -41,13 +43,13 @@ impl Planner {
         let listed = query_view
             .live
             .iter()
-            .filter(|_| query_view.has_several_places(view));
+            .filter(|_| query_view.size(view).may_have_split_traces());
         let timer = PhaseTimer::start(Phase::LiveData);
         let lists = try_join_all(listed.map(|part| part.list(&query_view.coverage))).await?;
         let (live, of_lists): (Vec<_>, Vec<_>) = lists.into_iter().unzip();
         drop(timer);
-        if view.block_traces() > self.limits.listed_view && query_view.has_several_places(view) {
-            return self.in_rounds(view, live, finished, later).await;
+        if search == SplitSearch::IdRanges {
+            return self.in_rounds(view, (live, None), finished, later).await;
         }
         count("cached_overlap");
         let (mut gaps, timer) = (Gaps::default(), PhaseTimer::start(Phase::Blocks));
@@ -55,9 +57,16 @@ impl Planner {
         let overlap = overlap.await;
         query_view.coverage.lacks(&gaps)?;
         let overlap = overlap.map_err(failed)?;
-        drop((live, of_lists, timer));
+        drop(timer);
+        // A job's result can be used again only if the job names no more than the split traces of its own block.
+        if !overlap.traces.is_empty() && !view.blocks.is_empty() && self.inner.caches_results() {
+            return self
+                .in_rounds(view, (live, Some(overlap)), finished, later)
+                .await;
+        }
+        drop((live, of_lists));
         let has_splits = !overlap.traces.is_empty();
-        let (asked, apart) = (self.leaving(overlap), Rc::new(DeferredTraces::default()));
+        let (asked, apart) = (self.leaving(overlap), Rc::new(SplitTraces::default()));
         let mut units = self.units(&asked.job, view).await?;
         units.retain(|unit| {
             has_splits
@@ -90,7 +99,7 @@ impl Planner {
     }
 
     /// Takes the traces that can match and may be seen, ascending.
-    pub async fn matching(&self, apart: &DeferredTraces) -> Vec<TraceId> {
+    pub async fn matching(&self, apart: &SplitTraces) -> Vec<TraceId> {
         let mut traces = Vec::new();
         for (number, (trace, met)) in apart.take().into_iter().enumerate() {
             if self.plan.may_match(met) && !self.is_hidden(&trace) {
@@ -171,7 +180,7 @@ impl Planner {
                     view: view.clone(),
                     has_live: true,
                 }));
-            Ok((Some(answer.partial.found), answer.partial.cost))
+            Ok(planner.output(answer.partial))
         })
     }
 }

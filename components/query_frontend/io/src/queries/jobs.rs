@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use uuid::Uuid;
-use vivace_engine::{AnswerOptions, Order};
+use vivace_engine::{AnswerOptions, Order, TraceExtent};
 use vivace_messages::block_error;
 use vivace_protocol::internal::{
-    ExcludedTraces, HiddenSet, JobOutput, Partial, QueryJob, Question, Source,
+    Cost, ExcludedTraces, HiddenSet, JobOutput, Partial, QueryJob, Question, Source,
 };
 use vivace_querier::{Error, FoundMemory, JobAnswer, Overlap, QueryPlan, TenantView};
 use vivace_query_frontend::{
@@ -17,12 +17,14 @@ use vivace_query_frontend::{
 use vivace_shards::side;
 use vivace_shards::trace::Span;
 
-use super::deferred::DeferredTraces;
 use super::limits::WholeTraceLimits;
 use super::search::{of_sort_key, with_sort_keys};
 use super::source::Inner;
+use super::split_traces::SplitTraces;
 use super::stages::{Job, Stages, job};
+use super::strategy::{QueryShape, Strategy};
 use super::view::QueryView;
+use super::workers::BlockReaders;
 use crate::live::LiveUnit;
 use crate::traces::hidden;
 
@@ -30,6 +32,7 @@ use crate::traces::hidden;
 pub(super) type Take<T> = fn(JobOutput) -> Option<T>;
 
 /// Plans the jobs of a query over a view.
+#[derive(Clone)]
 pub(super) struct Planner {
     pub inner: Rc<Inner>,
     /// Until the last job has ended, what the view has must stay.
@@ -38,15 +41,17 @@ pub(super) struct Planner {
     pub job: Arc<QueryJob>,
     pub plan: Rc<QueryPlan>,
     /// Bytes of a job.
-    target: u64,
+    pub target: u64,
     /// Nobody may see these traces.
     pub hidden: HiddenSet,
     pub limits: WholeTraceLimits,
     pub stages: Stages,
+    /// What the results of its jobs are of.
+    pub extent: TraceExtent,
 }
 
 /// A query as some of its jobs get it, and the memory of the traces that they leave out.
-pub(super) struct DeferringJob {
+pub(super) struct ExcludingJob {
     pub job: Arc<QueryJob>,
     _memory: FoundMemory,
 }
@@ -132,12 +137,10 @@ impl Planner {
             _ => span.text("query.source", "live"),
         }
         let answer = match &unit.place {
-            Place::Stored(source) => {
-                match self.inner.run_unit(job, with_sort_keys(job, source)).await {
-                    Ok(answer) => Some(answer),
-                    Err(error) => self.view.skip_damaged(error).map(|()| None)?,
-                }
-            }
+            Place::Stored(source) => match self.inner.run(job, with_sort_keys(job, source)).await {
+                Ok(answer) => Some(answer),
+                Err(error) => self.view.skip_damaged(error).map(|()| None)?,
+            },
             Place::Live(_, live) => {
                 let place = (&live.part, &self.view.coverage);
                 self.inner.run_live(job, place, live.traces.clone()).await?
@@ -148,11 +151,12 @@ impl Planner {
         };
         if let (JobOutput::SortKeys(keys), Some((block, ..))) = (&partial.found, unit.block_part())
         {
-            partial.found = JobOutput::Traces(
-                keys.iter()
-                    .map(|key| of_sort_key(job, key, block))
-                    .collect(),
-            );
+            let mut traces = Vec::with_capacity(keys.len());
+            for key in keys {
+                traces.push(of_sort_key(job, key, block));
+                vivace_shards::breathe().await;
+            }
+            partial.found = JobOutput::Traces(traces);
         }
         Ok(partial)
     }
@@ -163,23 +167,30 @@ impl Planner {
         Ok(answer.await.map_err(failed)?.partial)
     }
 
+    /// Returns what a job hands to the runner.
+    pub fn output(&self, partial: Partial) -> (Option<JobOutput>, Cost) {
+        (Some(with_extent(partial.found, self.extent)), partial.cost)
+    }
+
     /// The job of a unit. `apart` gets the parts of the traces that it leaves out.
     pub fn unit_job(
         self: &Rc<Self>,
-        asked: &Rc<DeferringJob>,
+        asked: &Rc<ExcludingJob>,
         unit: Unit,
-        apart: &Rc<DeferredTraces>,
+        apart: &Rc<SplitTraces>,
     ) -> Job {
         let (planner, asked, apart) = (Rc::clone(self), Rc::clone(asked), Rc::clone(apart));
         job(unit.bytes, unit.newest, async move || {
-            let partial = planner.run(&asked.job, &unit).await?;
-            apart.add(partial.apart).map_err(failed)?;
-            Ok((Some(partial.found), partial.cost))
+            let mut partial = planner.run(&asked.job, &unit).await?;
+            apart
+                .add(std::mem::take(&mut partial.apart))
+                .map_err(failed)?;
+            Ok(planner.output(partial))
         })
     }
 
     /// The query for jobs that leave out these traces, and those that are being redacted.
-    pub fn leaving(&self, split: Overlap) -> Rc<DeferringJob> {
+    pub fn leaving(&self, split: Overlap) -> Rc<ExcludingJob> {
         let apart = ExcludedTraces {
             split: split.traces,
             hidden: self.hidden.clone(),
@@ -191,14 +202,14 @@ impl Planner {
                 ..QueryJob::clone(&self.job)
             }),
         };
-        Rc::new(DeferringJob {
+        Rc::new(ExcludingJob {
             job,
             _memory: split.memory,
         })
     }
 
     /// Plans a query for which each span counts on its own.
-    async fn by_spans(self: Rc<Self>) -> Result<(), TraceSourceError> {
+    pub async fn by_spans(self: &Rc<Self>) -> Result<(), TraceSourceError> {
         QueryStats::current().add_strategy("spans");
         let (asked, apart) = (self.leaving(Overlap::default()), Rc::default());
         let units = self.units(&asked.job, &self.view.stored).await?.into_iter();
@@ -206,6 +217,14 @@ impl Planner {
         self.stages.run(jobs.collect(), None).await;
         Ok(())
     }
+}
+
+/// Marks the traces that a search has found.
+pub(super) fn with_extent(mut found: JobOutput, extent: TraceExtent) -> JobOutput {
+    if let JobOutput::Traces(traces) = &mut found {
+        traces.iter_mut().for_each(|trace| trace.extent = extent);
+    }
+    found
 }
 
 pub(super) fn taken<T>(found: JobOutput, take: Take<T>) -> Result<T, TraceSourceError> {
@@ -265,11 +284,25 @@ impl Inner {
             target,
             limits: self.whole_trace_limits.get().unwrap_or_else(by_memory),
             stages: stages.clone(),
+            extent: TraceExtent::Part,
         });
-        let plan = match planner.plan.needs_whole_traces() {
-            true => planner.by_traces().boxed_local(),
-            false => planner.by_spans().boxed_local(),
+        let query = QueryShape {
+            needs_whole_traces: planner.plan.needs_whole_traces(),
+            options: match &planner.job.question {
+                Question::Search(search) => search.options,
+                _ => AnswerOptions::default(),
+            },
+            is_restricted: planner.job.caller.policy.is_restricted(),
         };
+        let steps = Strategy::choose(
+            query,
+            planner.view.size(&planner.view.stored),
+            &planner.limits,
+        );
+        let plan = planner.execute(steps).boxed_local();
+        if let BlockReaders::Queriers(_) = self.workers.blocks {
+            self.querier.scheduler().set_queriers(self.workers.count());
+        }
         Ok(FrontendJobs {
             stage: stages.next(plan, take).await?,
             blocks,

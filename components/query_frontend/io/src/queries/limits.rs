@@ -58,7 +58,7 @@ impl WholeTraceLimits {
         Self::of(memory::limit(), querier.cached_ids(), workers)
     }
 
-    fn of(shard_bytes: u64, cached_ids: u64, workers: usize) -> Self {
+    pub(super) fn of(shard_bytes: u64, cached_ids: u64, workers: usize) -> Self {
         let small_view = SMALL_VIEW.min(shard_bytes / SHARE_BYTES_PER_TRACE);
         let listed_view = LISTED_VIEW.min(shard_bytes / SHARE_BYTES_PER_LISTED_TRACE);
         Self {

@@ -2,7 +2,6 @@
 
 mod bypassed;
 mod causes;
-mod deferred;
 mod exact;
 mod jobs;
 mod limits;
@@ -12,7 +11,9 @@ mod results;
 mod rounds;
 mod search;
 mod source;
+mod split_traces;
 mod stages;
+mod strategy;
 mod unsampled;
 mod view;
 mod whole;

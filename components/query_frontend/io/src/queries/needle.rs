@@ -118,7 +118,7 @@ impl Planner {
             };
             left.borrow_mut()
                 .retain(|id| ids.binary_search(id).is_err());
-            Ok((Some(partial.found), partial.cost))
+            Ok(planner.output(partial))
         })
     }
 

@@ -4,6 +4,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
+use vivace_admission::{Origin, Ticket};
 use vivace_block::BlockMeta;
 use vivace_boxed::boxed;
 use vivace_engine::AnswerOptions;
@@ -173,7 +174,21 @@ impl ShardQueries {
         let target = inner.search.target_bytes;
         let mut stage = inner.jobs(job, query_view, target, traces).await?.stage;
         loop {
-            let found = stream::iter(stage.jobs).map(|job| (job.run)());
+            let found = stream::iter(stage.jobs).map(async |job| {
+                let run = async |ticket: &Ticket| {
+                    (job.run)()
+                        .await
+                        .inspect(|(_, cost)| ticket.add_cpu_time(cost.cpu_time))
+                };
+                let scheduler = inner.querier.scheduler();
+                scheduler
+                    .run_job(
+                        (Origin::Maintenance, &caller.tenant),
+                        run,
+                        TraceSourceError::is_busy,
+                    )
+                    .await
+            });
             let mut found = found.buffer_unordered(JOBS_PER_SHARD * inner.workers.count());
             loop {
                 if all.len() > TRACES_MOST {

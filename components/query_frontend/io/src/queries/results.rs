@@ -1,94 +1,250 @@
-//! What jobs have found in blocks, in the cache of the role `frontend-search`. A block never changes: whoever asks the same of it gets the same.
+//! Work on blocks is done once. Equal jobs share a run, and their results are cached in memory and in the role `frontend-search`.
 
 use std::ops::RangeInclusive;
+use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD_NO_PAD as BASE64;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use bytes::{Buf, Bytes};
+use ring::digest::{Context, SHA256};
 use vivace_block::BlockMeta;
-use vivace_cache::{Caches, Role};
-use vivace_protocol::internal::{Cost, QueryJob, Question, Source, wire};
-use vivace_querier::JobAnswer;
-use vivace_query_frontend::TraceSourceError;
+use vivace_boxed::boxed;
+use vivace_cache::Role;
+use vivace_messages::{FoundMemory, JobAnswer, TraceSourceError, offload_if_large};
+use vivace_protocol::internal::{
+    Cost, ExcludedTraces, JobOutput, Partial, QueryJob, Question, Source, wire,
+};
+use vivace_querier::{CachedResult, ResultKey, SharedOutcome};
+use vivace_shards::breathe;
 
+use super::jobs::failed;
 use super::limits::NANOS_PER_SECOND;
 use super::source::Inner;
-use super::workers::partial;
+use super::workers::decode;
+
+/// Spans without a start lie in 1970, whatever the times of their block. A range that begins before this has them.
+const END_OF_1970: u64 = 365 * 86_400 * NANOS_PER_SECOND;
 
 impl Inner {
-    /// Runs a job on a unit of a view, or finds what it has found before.
-    pub(super) async fn run_unit(
-        &self,
+    fn caches_in_memory(&self) -> bool {
+        self.limits.config().query_frontend.result_cache
+    }
+
+    pub(super) fn caches_results(&self) -> bool {
+        self.caches_in_memory() || self.caches.is_some()
+    }
+
+    /// Hashes all that a job's result depends on: the build, the caller with its policy, the question, the part of its range that
+    /// the blocks overlap, the blocks, and the traces that it leaves out. None: its result is not cached.
+    pub(super) fn result_key(&self, job: &Arc<QueryJob>, source: &Source) -> Option<ResultKey> {
+        let times = match source {
+            _ if !self.caches_results() => return None,
+            Source::Block { meta, .. }
+            | Source::SortKeys { meta, .. }
+            | Source::Slice { meta, .. } => span_times(meta),
+            Source::Traces { live, blocks, .. } if live.is_empty() => {
+                let each = blocks.iter().map(|meta| span_times(meta));
+                each.reduce(|one, other| {
+                    *one.start().min(other.start())..=*one.end().max(other.end())
+                })?
+            }
+            _ => return None,
+        };
+        let (mut question, mut hash) = (job.question.clone(), Context::new(&SHA256));
+        match &mut question {
+            Question::Search(search) if *search.window.start() >= END_OF_1970 => {
+                search.window = *search.window.start().max(times.start())
+                    ..=*search.window.end().min(times.end());
+            }
+            // The range has chosen the blocks, and means nothing to a job.
+            Question::Tags(tags) => tags.window = times,
+            Question::Metrics(metrics) => {
+                hash.update(
+                    self.plan(job)
+                        .ok()?
+                        .metrics()?
+                        .range_key(&times)
+                        .map(u64::to_le_bytes)
+                        .as_flattened(),
+                );
+                let request = &mut metrics.request;
+                (request.start, request.end, request.step) = (0, 0, 0);
+            }
+            Question::Causes(causes) if causes.settled > *times.end() => causes.settled = u64::MAX,
+            Question::Search(_) | Question::Causes(_) => {}
+        }
+        let clipped = QueryJob {
+            caller: job.caller.clone(),
+            question,
+            dedicated: Arc::clone(&job.dedicated),
+            apart: ExcludedTraces::default(),
+        };
+        hash.update(job.apart.digests().map(u128::to_le_bytes).as_flattened());
+        hash.update(self.build.as_bytes());
+        hash.update(&wire::encode_job(&clipped, source).ok()?);
+        hash.finish().as_ref().try_into().ok()
+    }
+
+    /// Returns a job's result from memory, from a run that it shares with equal jobs, or from the cache's servers.
+    #[boxed]
+    pub(super) async fn run_cached(
+        self: &Rc<Self>,
+        key: ResultKey,
         job: &Arc<QueryJob>,
         source: Source,
     ) -> Result<JobAnswer, TraceSourceError> {
-        let Some((caches, asked, name)) = self.remembered(job, &source) else {
-            return self.run(job, source).await;
-        };
-        if let Some(message) = caches.get(Role::FrontendSearch, &name).await
-            && let Ok(mut answer) = partial(&self.querier, job, &message)
+        if self.caches_in_memory()
+            && let Some(cached) = self.querier.cached_result(&key)
         {
-            // Nothing was looked at.
-            answer.partial.cost = Cost::default();
-            return Ok(answer);
+            return self.copy_for(job, &cached, cost_of_reuse(&cached)).await;
         }
-        let answer = self.run(&asked, source).await?;
-        if let Ok(message) = wire::encode_partial(&answer.partial) {
-            caches.put(Role::FrontendSearch, &name, message);
-        }
-        Ok(answer)
-    }
-
-    /// Where the answer to a job would be, and the job as it is asked for that. None: it has to run.
-    fn remembered(
-        &self,
-        job: &Arc<QueryJob>,
-        source: &Source,
-    ) -> Option<(&Caches, Arc<QueryJob>, String)> {
-        let caches = self.caches.as_ref()?;
-        let (Source::Block { meta, .. } | Source::SortKeys { meta, .. }) = source else {
-            return None;
+        let (inner, own_job, own_source) = (Rc::clone(self), Arc::clone(job), source.clone());
+        let run = Box::pin(async move { inner.fetch_or_run(key, &own_job, own_source).await });
+        let (outcome, is_own) = if self.caches_in_memory() {
+            let (run, is_own) = self.querier.share_run(key, run);
+            let stopping = |_| TraceSourceError::Unavailable("this process is stopping".into());
+            (run.await.map_err(stopping)??, is_own)
+        } else {
+            (Arc::new(run.await?), true)
         };
-        // What it leaves to others changes with all other blocks, live data and redactions.
-        if !job.apart.is_empty() {
-            return None;
+        let cost = match (is_own, outcome.is_reusable) {
+            (true, _) => outcome.result.partial.cost,
+            (false, true) => cost_of_reuse(&outcome.result),
+            (false, false) => return Ok(self.run_uncached(job, source).await?.0),
+        };
+        match Arc::try_unwrap(outcome) {
+            Ok(SharedOutcome { result, memory, .. }) if is_own => match Arc::try_unwrap(result) {
+                Ok(CachedResult { partial, .. }) => Ok(JobAnswer { partial, memory }),
+                Err(cached) => {
+                    drop(memory);
+                    self.copy_for(job, &cached, cost).await
+                }
+            },
+            Ok(outcome) => self.copy_for(job, &outcome.result, cost).await,
+            Err(outcome) => self.copy_for(job, &outcome.result, cost).await,
         }
-        let job = of_block(job, meta)?;
-        let asked = wire::encode_job(&job, source).ok()?;
-        // All that the answer depends on: the message, which has tenant, question, policy and block, and the program.
-        let asked = BASE64.encode(asked);
-        let name = format!("job:{}:{asked}", self.build);
-        Some((caches, job, name))
     }
-}
 
-/// The same job for all ranges that the block lies in. None: its range is seldom the same twice.
-fn of_block(job: &Arc<QueryJob>, meta: &BlockMeta) -> Option<Arc<QueryJob>> {
-    let own = range_of(meta);
-    let mut question = job.question.clone();
-    match &mut question {
-        Question::Search(search) => {
-            // Of others it is not known whether all of their spans are in the range that they name.
-            let is_exact = meta.expires_by_default();
-            let (start, end) = (*search.window.start(), *search.window.end());
-            if is_exact && start <= *own.start() && end >= *own.end() {
-                search.window = own;
+    async fn fetch_or_run(
+        &self,
+        key: ResultKey,
+        job: &Arc<QueryJob>,
+        source: Source,
+    ) -> Result<SharedOutcome, TraceSourceError> {
+        let name = format!("job:{}", BASE64.encode(key));
+        if let Some(caches) = &self.caches
+            && let Some(entry) = caches.get(Role::FrontendSearch, &name).await
+            && let Some(answer) = self.decode_entry(job, entry).await
+        {
+            return Ok(outcome_of(answer, true));
+        }
+        let (answer, is_of_this_build) = self.run_uncached(job, source).await?;
+        let is_cut =
+            matches!(&answer.partial.found, JobOutput::Metrics(partials) if partials.series().1);
+        let outcome = outcome_of(answer, is_of_this_build && !is_cut);
+        if let Some(caches) = self.caches.as_ref().filter(|_| outcome.is_reusable) {
+            let (result, job) = (Arc::clone(&outcome.result), Arc::clone(job));
+            if let Some(entry) = offload_if_large(result.bytes as usize, move || {
+                encode_entry(&job, &result.partial)
+            })
+            .await?
+            {
+                caches.put(Role::FrontendSearch, &name, entry);
             }
         }
-        // The range has chosen the blocks, and means nothing to a job.
-        Question::Tags(tags) => tags.window = own,
-        Question::Metrics(_) | Question::Causes(_) => return None,
+        Ok(outcome)
     }
-    Some(Arc::new(QueryJob {
-        question,
-        ..QueryJob::clone(job)
-    }))
+
+    /// Returns None if the entry is damaged, or there is no memory for it.
+    async fn decode_entry(&self, job: &Arc<QueryJob>, mut entry: Bytes) -> Option<JobAnswer> {
+        let plan = match self.plan(job).ok()?.metrics() {
+            Some(plan) => {
+                Some(plan.with_range(entry.try_get_u64().ok()?, entry.try_get_u64().ok()?)?)
+            }
+            None => None,
+        };
+        let outcome = outcome_of(decode(entry, plan).await.ok()?, true);
+        self.copy_for(job, &outcome.result, Cost::default())
+            .await
+            .ok()
+    }
+
+    /// Copies a result for a job with the same key, whose intervals may count from another start.
+    #[boxed]
+    async fn copy_for(
+        &self,
+        job: &Arc<QueryJob>,
+        cached: &CachedResult,
+        cost: Cost,
+    ) -> Result<JobAnswer, TraceSourceError> {
+        let (plan, mut memory) = (self.plan(job)?, FoundMemory::default());
+        memory.grows(cached.bytes as usize).map_err(failed)?;
+        let found = match (&cached.partial.found, plan.metrics()) {
+            (JobOutput::Metrics(partials), Some(plan)) => {
+                JobOutput::Metrics(plan.reuse(partials, breathe).await)
+            }
+            (JobOutput::Traces(traces), _) => {
+                let mut copies = Vec::with_capacity(traces.len());
+                for trace in traces {
+                    copies.push(trace.clone());
+                    breathe().await;
+                }
+                JobOutput::Traces(copies)
+            }
+            (found, _) => found.clone(),
+        };
+        Ok(JobAnswer {
+            partial: Partial {
+                found,
+                apart: cached.partial.apart.clone(),
+                cost,
+            },
+            memory,
+        })
+    }
 }
 
-/// Unix nanoseconds, in whole seconds: metas may be cut to them.
-fn range_of(meta: &BlockMeta) -> RangeInclusive<u64> {
-    let seconds = |value: i64| u64::try_from(value).unwrap_or(0);
-    let start = seconds(meta.start_time.timestamp());
-    let end = seconds(meta.end_time.timestamp()).saturating_add(1);
-    start.saturating_mul(NANOS_PER_SECOND)..=end.saturating_mul(NANOS_PER_SECOND)
+/// A repeated query reports the same inspected bytes and spans, as it does with cached columns.
+fn cost_of_reuse(result: &CachedResult) -> Cost {
+    Cost {
+        reads: 0,
+        read_bytes: 0,
+        cpu_time: Duration::ZERO,
+        ..result.partial.cost
+    }
+}
+
+fn outcome_of(JobAnswer { partial, memory }: JobAnswer, is_reusable: bool) -> SharedOutcome {
+    let bytes = partial.memory_bytes() as u64;
+    SharedOutcome {
+        result: Arc::new(CachedResult { partial, bytes }),
+        memory,
+        is_reusable,
+    }
+}
+
+/// An entry for the cache's servers is a job's message. For metrics, the start and the end of the job's range precede it.
+fn encode_entry(job: &QueryJob, partial: &Partial) -> Option<Bytes> {
+    let message = wire::encode_partial(partial).ok()?;
+    let Question::Metrics(metrics) = &job.question else {
+        return Some(message);
+    };
+    let range = [metrics.request.start, metrics.request.end].map(u64::to_be_bytes);
+    Some([range.as_flattened(), &message].concat().into())
+}
+
+/// Returns the Unix nanoseconds within which a block's spans lie. Tempo's blocks may have spans outside the range that they name.
+fn span_times(meta: &BlockMeta) -> RangeInclusive<u64> {
+    if !meta.expires_by_default() || meta.start_time > meta.end_time {
+        return 0..=u64::MAX;
+    }
+    // Metas may be cut to whole seconds.
+    let nanos = |seconds: i64| {
+        u64::try_from(seconds)
+            .unwrap_or(0)
+            .saturating_mul(NANOS_PER_SECOND)
+    };
+    nanos(meta.start_time.timestamp())..=nanos(meta.end_time.timestamp() + 1)
 }

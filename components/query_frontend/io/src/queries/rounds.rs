@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 use vivace_block::BlockMeta;
+use vivace_boxed::boxed;
 use vivace_engine::Part;
 use vivace_model::TraceId;
 use vivace_protocol::internal::{Cost, IdRange, JobOutput, QueryJob, Source, Splits};
@@ -19,15 +20,19 @@ use vivace_query_frontend::TraceSourceError;
 use vivace_shards::breathe;
 use vivace_shards::trace::Span;
 
-use super::deferred::{DeferredTraces, TraceMap};
 use super::exact::Join;
-use super::jobs::{DeferringJob, Place, Planner, Unit, failed, taken};
+use super::jobs::{ExcludingJob, Place, Planner, Unit, failed, taken};
 use super::limits::{ITEMS_PER_BREATH, SET_BYTES};
+use super::split_traces::{SplitTraces, TraceMap};
 use super::stages::{ANY_TIME, Job, job};
 use super::whole::{Finished, count};
 
 /// A job that joins traces takes no more of them once it has so many blocks.
 const JOINED_BLOCKS: usize = 64;
+
+/// While results are cached, a join takes traces from one period of a view. Their number, about, and their shortest length in seconds.
+const JOIN_PERIODS: i64 = 16;
+const MIN_JOIN_PERIOD: i64 = 3600;
 
 /// What the job of a range has found.
 struct Listed {
@@ -55,7 +60,7 @@ struct LiveTraces {
     split: Overlap,
     /// The blocks that have any of them, and what their parts there have met.
     blocks: HashSet<Uuid>,
-    apart: Rc<DeferredTraces>,
+    apart: Rc<SplitTraces>,
 }
 
 impl LiveTraces {
@@ -65,22 +70,31 @@ impl LiveTraces {
 }
 
 impl Planner {
-    /// `lists`: the traces of each part of the live data.
+    /// `lists`: the traces of each part of the live data. `split`: the split traces, if they are known, which takes one round.
+    #[boxed]
     pub async fn in_rounds(
         self: &Rc<Self>,
         view: &TenantView,
-        lists: Vec<Vec<TraceId>>,
+        (lists, mut split): (Vec<Vec<TraceId>>, Option<Overlap>),
         finished: &Finished,
         later: Option<u64>,
     ) -> Result<(), TraceSourceError> {
-        count("id_ranges");
-        let mut live = self.live_traces(view, lists).await?;
-        let ranges = view.block_traces().div_ceil(self.limits.range_traces) as usize;
-        let ranges = (self.inner.querier).id_ranges(view, ranges.max(self.limits.ranges));
-        let mut pending = VecDeque::from(ranges.await);
+        let (mut live, mut pending) = (self.live_traces(view, lists).await?, VecDeque::new());
+        if split.is_none() {
+            count("id_ranges");
+            let ranges = view.block_traces().div_ceil(self.limits.range_traces) as usize;
+            pending.extend(
+                (self.inner.querier)
+                    .id_ranges(view, ranges.max(self.limits.ranges))
+                    .await,
+            );
+        }
         let mut is_first = true;
-        while !pending.is_empty() {
-            let round = self.list(view, &mut pending, &live.all).await?;
+        while split.is_some() || !pending.is_empty() {
+            let round = match split.take() {
+                Some(split) => self.only_round(view, split).await?,
+                None => self.list(view, &mut pending, &live.all).await?,
+            };
             let is_last = pending.is_empty();
             if is_first && !is_last {
                 count("rounds");
@@ -125,6 +139,34 @@ impl Planner {
         self.join_all(&view, &self.matching(&live.apart).await, later)
             .await;
         Ok(())
+    }
+
+    async fn only_round(
+        &self,
+        view: &TenantView,
+        split: Overlap,
+    ) -> Result<Round, TraceSourceError> {
+        let mut readable = view.clone();
+        let by_block = loop {
+            let error = match self
+                .inner
+                .querier
+                .split_by_block(&readable, &split.traces)
+                .await
+            {
+                Ok(by_block) => break by_block,
+                Err(error) => failed(error),
+            };
+            self.view.skip_damaged(error.clone())?;
+            if !self.view.remove_skipped(&mut readable) {
+                return Err(error);
+            }
+        };
+        Ok(Round {
+            ranges: Vec::new(),
+            by_block,
+            memory: split.memory,
+        })
     }
 
     async fn live_traces(
@@ -240,7 +282,7 @@ impl Planner {
         &self,
         round: &Round,
         live: &mut LiveTraces,
-    ) -> Result<HashMap<Uuid, Rc<DeferringJob>>, TraceSourceError> {
+    ) -> Result<HashMap<Uuid, Rc<ExcludingJob>>, TraceSourceError> {
         let mut by_block = HashMap::new();
         for (block, ids) in round.by_block.iter().filter(|(_, ids)| !ids.is_empty()) {
             let mut apart = Overlap::default();
@@ -268,7 +310,7 @@ impl Planner {
         &self,
         view: &TenantView,
         round: &Round,
-        apart: &DeferredTraces,
+        apart: &SplitTraces,
         live: &LiveTraces,
     ) -> Result<Vec<Join>, TraceSourceError> {
         // With the number of its job.
@@ -285,6 +327,12 @@ impl Planner {
         }
         live.apart.add(parts).map_err(failed)?;
         let most = self.traces_per_join(traces.len());
+        // With fixed borders in time, a range that has moved has the same jobs except at its ends.
+        let end = |meta: &Arc<BlockMeta>| meta.end_time.timestamp();
+        let length = view.blocks.first().map_or(0, end) - view.blocks.last().map_or(0, end);
+        let seconds = MIN_JOIN_PERIOD << (length / JOIN_PERIODS / MIN_JOIN_PERIOD).max(1).ilog2();
+        let period =
+            |meta: &Arc<BlockMeta>| self.inner.caches_results().then(|| end(meta) / seconds);
         let mut jobs: Vec<(Vec<TraceId>, Vec<Arc<BlockMeta>>)> = Vec::new();
         for meta in view.blocks.iter() {
             let ids = round
@@ -298,7 +346,9 @@ impl Planner {
                     };
                     let number = *number.get_or_insert_with(|| {
                         let is_full = |(ids, blocks): &(Vec<_>, Vec<_>)| {
-                            ids.len() >= most || blocks.len() >= JOINED_BLOCKS
+                            ids.len() >= most
+                                || blocks.len() >= JOINED_BLOCKS
+                                || blocks.first().map(period) != Some(period(meta))
                         };
                         if jobs.last().is_none_or(is_full) {
                             jobs.push(Default::default());

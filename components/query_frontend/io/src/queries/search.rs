@@ -8,7 +8,7 @@ use futures_util::future::{try_join, try_join_all};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use uuid::Uuid;
 use vivace_block::BlockMeta;
-use vivace_engine::{Order, SortPosition, TraceResult};
+use vivace_engine::{Order, SortPosition, TraceExtent, TraceResult};
 use vivace_model::TraceId;
 use vivace_protocol::internal::{Caller, JobOutput, LiveTraces, QueryJob, Question, Source};
 use vivace_querier::TenantView;
@@ -16,7 +16,6 @@ use vivace_query_frontend::{FrontendJobs, SearchSpec, TraceSourceError};
 
 use super::jobs::{failed, no_jobs, taken};
 use super::source::Inner;
-use super::unsampled::WholeTraces;
 use super::view::QueryView;
 
 /// The results of traces that were evaluated again. None: the trace does not match.
@@ -59,6 +58,7 @@ pub(super) fn of_sort_key(job: &QueryJob, key: &SortPosition, block: Uuid) -> Tr
         services: Vec::new(),
         span_sets: Vec::new(),
         sort_key_block: Some(block.into_bytes()),
+        extent: TraceExtent::Part,
     }
 }
 
@@ -73,7 +73,6 @@ impl Inner {
             return Ok(no_jobs());
         }
         if let Some(samplers) = self.samplers_for(&caller.tenant, &spec.question.query) {
-            spec.remembered.set(&caller.tenant, Rc::new(WholeTraces));
             let window = &spec.question.window;
             return Ok(self.unsampled_jobs(samplers, job, window, traces).await);
         }
@@ -99,20 +98,23 @@ impl Inner {
 
     /// See `QuerySource::complete`.
     pub(super) async fn complete(
-        &self,
+        self: &Rc<Self>,
         caller: &Caller,
         spec: &SearchSpec,
         found: Vec<TraceResult>,
     ) -> Result<Vec<TraceResult>, TraceSourceError> {
         let job = self.search_job(caller, spec);
-        if found.is_empty() {
+        if found
+            .iter()
+            .all(|one| one.extent == TraceExtent::Whole && one.sort_key_block.is_none())
+        {
             return Ok(found);
         }
         // The very data that the jobs saw: in a later view two parts of a trace may have become one that nobody would ask for.
         let remembered = spec.remembered.get(&caller.tenant);
         let query_view = match remembered.map(|query_view| query_view.downcast::<QueryView>()) {
             Some(Ok(query_view)) => query_view,
-            Some(Err(other)) if other.is::<WholeTraces>() => return Ok(found),
+
             _ => self.view_of(caller, spec).await?,
         };
         let mut whole = self.evaluate_whole(&job, &query_view, &found).await?;
@@ -126,18 +128,19 @@ impl Inner {
 
     /// Evaluates those results again that are sort keys, or may be of a part of their trace.
     async fn evaluate_whole(
-        &self,
+        self: &Rc<Self>,
         job: &Arc<QueryJob>,
         query_view: &QueryView,
         found: &[TraceResult],
     ) -> Result<Completed, TraceSourceError> {
-        let are_whole = self.plan(job)?.needs_whole_traces() && !query_view.has_parts.get();
+        let parts = || found.iter().filter(|one| one.extent != TraceExtent::Whole);
         let (mut whole, mut several, mut blocks) =
             (Completed::new(), BTreeSet::new(), query_view.stored.clone());
-        if !are_whole
-            && (!query_view.live.is_empty() || query_view.has_several_places(&query_view.stored))
+        if parts().next().is_some()
+            && (!query_view.live.is_empty()
+                || query_view.size(&query_view.stored).may_have_split_traces())
         {
-            let mut ids: Vec<TraceId> = found.iter().map(|one| one.trace_id).collect();
+            let mut ids: Vec<TraceId> = parts().map(|one| one.trace_id).collect();
             ids.sort_unstable();
             ids.dedup();
             query_view.remove_skipped(&mut blocks);
@@ -147,8 +150,17 @@ impl Inner {
                     .await
                     .map_err(failed)
             };
-            let in_live = (0..query_view.live.len())
-                .map(|part| self.evaluate_live(job, query_view, part, &ids));
+            let in_live = (0..query_view.live.len()).map(async |part| {
+                let evaluated =
+                    parts().filter(|one| one.extent == TraceExtent::LivePart(part as u32));
+                let evaluated = BTreeSet::from_iter(evaluated.map(|one| one.trace_id));
+                let asked =
+                    Vec::from_iter(ids.iter().filter(|id| !evaluated.contains(id)).copied());
+                let (mut present, completed) =
+                    self.evaluate_live(job, query_view, part, &asked).await?;
+                present.extend(evaluated);
+                Ok((present, completed))
+            });
             let ((mut places, holders), in_live) =
                 try_join(in_blocks, try_join_all(in_live)).await?;
             for (present, completed) in in_live {
@@ -205,15 +217,13 @@ impl Inner {
         job: &Arc<QueryJob>,
         query_view: &QueryView,
         part: usize,
-        ids: &[TraceId],
+        asked: &[TraceId],
     ) -> Result<(Vec<TraceId>, Completed), TraceSourceError> {
-        let is_done = |id: &TraceId| query_view.live_hits.borrow().get(id) == Some(&part);
-        let (mut present, asked): (Vec<_>, Vec<_>) = ids.iter().copied().partition(is_done);
-        let mut completed = Completed::new();
+        let (mut present, mut completed) = (Vec::new(), Completed::new());
         if asked.is_empty() {
             return Ok((present, completed));
         }
-        let named = Some(LiveTraces::Named(asked.as_slice().into()));
+        let named = Some(LiveTraces::Named(asked.into()));
         match self
             .run_live(job, (&query_view.live[part], &query_view.coverage), named)
             .await
@@ -237,7 +247,7 @@ impl Inner {
 
     /// The results of some traces, these ascending, with their spans in live data and in some blocks.
     pub(super) async fn join_results(
-        &self,
+        self: &Rc<Self>,
         job: &Arc<QueryJob>,
         query_view: &QueryView,
         blocks: &TenantView,

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use vivace_block::BlockMeta;
+use vivace_boxed::boxed;
 use vivace_cache::{Caches, Role};
 use vivace_causes::Summary;
 use vivace_engine::{FoundTags, TraceResult};
@@ -153,26 +154,53 @@ impl Inner {
         self.querier.plan(job).map_err(|error| block_error(&error))
     }
 
-    /// Runs a job, wherever there is room for it. Dropping the future ends the work.
+    /// Runs a job wherever there is room for it, or takes the result of an equal one. Dropping the future ends the work.
     pub(super) async fn run(
-        &self,
+        self: &Rc<Self>,
         job: &Arc<QueryJob>,
         source: Source,
     ) -> Result<JobAnswer, TraceSourceError> {
-        let (timeout, phase) = match source {
-            // These jobs grow with the query, not up to `target_bytes_per_job`.
-            Source::Traces { .. } => (JobTimeout::default(), Phase::Joins),
-            Source::Ids { .. } => (JobTimeout::default(), Phase::Blocks),
-            _ => (self.timeout, Phase::Blocks),
+        let timer = PhaseTimer::start(match source {
+            Source::Traces { .. } => Phase::Joins,
+            _ => Phase::Blocks,
+        });
+        let answer = match self.result_key(job, &source) {
+            Some(key) => self.run_cached(key, job, source).await?,
+            None => self.run_uncached(job, source).await?.0,
         };
-        let timer = PhaseTimer::start(phase);
-        let answer = self.workers.run(&self.querier, job, source);
-        let answer = self.measured(job, timeout.bound(answer)).await?;
         timer.add_bytes(answer.partial.cost.inspected_bytes);
         Ok(answer)
     }
 
-    /// The same for live data. None: the query goes on without it.
+    /// Also returns whether a process of this build has run the job.
+    #[boxed]
+    pub(super) async fn run_uncached(
+        &self,
+        job: &Arc<QueryJob>,
+        source: Source,
+    ) -> Result<(JobAnswer, bool), TraceSourceError> {
+        let timeout = match source {
+            // These jobs grow with the query, not up to `target_bytes_per_job`.
+            Source::Traces { .. } | Source::Ids { .. } => JobTimeout::default(),
+            _ => self.timeout,
+        };
+        let timer = self
+            .requests
+            .as_ref()
+            .map(|requests| requests.begin(QueryOperation::of(job)));
+        let answer = self.workers.run(&self.querier, job, source, &self.build);
+        let answer = timeout
+            .bound_in_turn(self.querier.scheduler(), answer)
+            .await;
+        if let Some(timer) = timer {
+            let reads = answer.as_ref().map(|(answer, _)| answer.partial.cost.reads);
+            timer.has_read(&job.caller.tenant, reads.unwrap_or(0));
+            timer.end(http_status(&answer));
+        }
+        answer
+    }
+
+    /// Runs a job on live data. None: the query goes on without it.
     pub(super) async fn run_live(
         &self,
         job: &Arc<QueryJob>,
@@ -189,7 +217,10 @@ impl Inner {
                 .requests
                 .as_ref()
                 .map(|requests| requests.begin(QueryOperation::of(job)));
-            let answer = self.timeout.bound(answer).await;
+            let answer = self
+                .timeout
+                .bound_in_turn(self.querier.scheduler(), answer)
+                .await;
             counted
                 .into_iter()
                 .for_each(|counted| counted.end(http_status(&answer)));
@@ -201,22 +232,6 @@ impl Inner {
                 .map_or(0, |answer| answer.partial.cost.inspected_bytes),
         );
         Ok(answer)
-    }
-
-    async fn measured(
-        &self,
-        job: &QueryJob,
-        answer: impl Future<Output = Result<JobAnswer, TraceSourceError>>,
-    ) -> Result<JobAnswer, TraceSourceError> {
-        let timer = self.requests.as_ref();
-        let timer = timer.map(|requests| requests.begin(QueryOperation::of(job)));
-        let answer = answer.await;
-        if let Some(timer) = timer {
-            let reads = answer.as_ref().map(|answer| answer.partial.cost.reads);
-            timer.has_read(&job.caller.tenant, reads.unwrap_or(0));
-            timer.end(http_status(&answer));
-        }
-        answer
     }
 
     async fn metrics(

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use chrono::{DateTime, SecondsFormat};
 use futures_util::FutureExt as _;
+use vivace_engine::TraceExtent;
 use vivace_messages::block_error;
 use vivace_protocol::internal::{Caller, Cost, Gap, QueryJob, Question, Source};
 use vivace_query_frontend::{
@@ -18,14 +19,11 @@ use vivace_shards::time::unix_nanos;
 use vivace_shards::trace::Span;
 use vivace_traceql::parse;
 
-use super::jobs::{Take, taken};
+use super::jobs::{Take, taken, with_extent};
 use super::limits::NANOS_PER_SECOND;
 use super::source::Inner;
 use super::workers::partial;
 use crate::samplers::{RecentRange, Samplers};
-
-/// Remembered of a search whose jobs return whole traces.
-pub(super) struct WholeTraces;
 
 /// An unsampled query of one tenant.
 struct Unsampled<T> {
@@ -56,7 +54,7 @@ impl<T> Unsampled<T> {
             found = answer.value;
         }
         let answer = match found {
-            Some(message) => partial(querier, &self.job, &message)?,
+            Some(message) => partial(querier, &self.job, &message).await?,
             None => {
                 self.unavailable.borrow_mut().insert(range.partition);
                 let nothing = querier.run(&self.job, Source::Live(Vec::new())).await;
@@ -64,7 +62,13 @@ impl<T> Unsampled<T> {
             }
         };
         timer.add_bytes(answer.partial.cost.inspected_bytes);
-        Ok((taken(answer.partial.found, self.take)?, answer.partial.cost))
+        Ok((
+            taken(
+                with_extent(answer.partial.found, TraceExtent::Whole),
+                self.take,
+            )?,
+            answer.partial.cost,
+        ))
     }
 
     fn note_expired(&self, since: u64) {

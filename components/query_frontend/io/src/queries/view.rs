@@ -1,6 +1,5 @@
 //! Where every span of a tenant is.
 
-use std::cell::{Cell, RefCell};
 use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -16,9 +15,9 @@ use vivace_querier::{JobAnswer, TenantView};
 use vivace_query_frontend::{Coverage, Phase, PhaseTimer, RequiredCoverage, TraceSourceError};
 use vivace_redaction::RunningRedaction;
 
-use super::deferred::TraceMap;
 use super::limits::NANOS_PER_SECOND;
 use super::source::Inner;
+use super::strategy::ViewSize;
 use crate::live::LivePart;
 use crate::traces::hidden;
 
@@ -39,16 +38,21 @@ pub(super) struct QueryView {
     pub coverage: Coverage,
     /// What was hidden before the blocklist was taken. If that has been released since, these blocks may still have the traces.
     pub hidden: Option<Arc<RunningRedaction>>,
-    /// Jobs of a search over whole traces have judged parts, so its results have to be completed like those of a plain search.
-    pub has_parts: Cell<bool>,
-    /// The results that speculative jobs have found in live data, each with the position of the part in which it was evaluated whole.
-    pub live_hits: RefCell<TraceMap<usize>>,
 }
 
 impl QueryView {
-    /// Whether a trace can be split in this view, or in one with fewer blocks.
-    pub fn has_several_places(&self, view: &TenantView) -> bool {
-        self.live.len() + view.blocks.len() > 1
+    /// Returns the size of its live data with the blocks of `view`.
+    pub fn size(&self, view: &TenantView) -> ViewSize {
+        ViewSize {
+            blocks: view.blocks.len(),
+            block_traces: view.block_traces(),
+            live_parts: self.live.len(),
+            live_records: self
+                .live
+                .iter()
+                .map(LivePart::records)
+                .fold(0, u64::saturating_add),
+        }
     }
 
     /// The query goes on without a damaged block, if it may. Any other error comes back.
@@ -111,17 +115,16 @@ impl Inner {
         Ok(Rc::new(QueryView {
             stored: TenantView::new(Arc::clone(tenant), Vec::new(), blocks, start, end),
             live,
-            live_hits: RefCell::default(),
+
             coverage,
             hidden,
-            has_parts: Cell::new(false),
         }))
     }
 
     /// Runs a job on the first of some traces, these ascending, with their spans in live data and in some blocks. It takes as many as fit
     /// into one job, and returns their number.
     pub(super) async fn join_page(
-        &self,
+        self: &Rc<Self>,
         job: &Arc<QueryJob>,
         query_view: &QueryView,
         blocks: &TenantView,
@@ -154,7 +157,7 @@ impl Inner {
 
     /// Runs a job on whole traces.
     pub(super) async fn run_whole(
-        &self,
+        self: &Rc<Self>,
         job: &Arc<QueryJob>,
         query_view: &QueryView,
         mut view: TenantView,
@@ -166,7 +169,7 @@ impl Inner {
 
     /// Runs a job on the blocks of a view, and again without each that turns out to be damaged.
     pub(super) async fn run_readable(
-        &self,
+        self: &Rc<Self>,
         job: &Arc<QueryJob>,
         query_view: &QueryView,
         view: &mut TenantView,

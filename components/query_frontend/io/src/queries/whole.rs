@@ -1,21 +1,20 @@
-//! Plans a query that must see whole traces. It tries the cheap strategies first; `exact.rs` is right for every query, but begins with
-//! the split traces of the view.
+//! Executes the strategies of a query in turn. `exact.rs` and `needle.rs` have the longer ones.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use vivace_engine::{AnswerOptions, Order};
-use vivace_protocol::internal::{Cost, JobOutput, Question};
+use vivace_engine::TraceExtent;
+use vivace_protocol::internal::{Cost, JobOutput};
 use vivace_querier::{Overlap, TenantView};
 use vivace_query_frontend::{QueryStats, TraceSourceError};
 use vivace_shards::metrics::counter_vec;
 
-use super::jobs::{BlockPart, DeferringJob, Place, Planner, Unit, taken};
+use super::jobs::{BlockPart, ExcludingJob, Place, Planner, Unit, taken, with_extent};
 use super::search::traces;
 use super::stages::{ANY_TIME, Job, job};
-use crate::live::LivePart;
+use super::strategy::{SplitSearch, Strategy};
 
 /// A search tries this share of its units first, and the others if these have found that share of its limit.
 const FIRST_UNITS_SHARE: usize = 4;
@@ -45,60 +44,48 @@ struct Speculation {
 }
 
 impl Planner {
-    pub async fn by_traces(self: Rc<Self>) -> Result<(), TraceSourceError> {
-        let view = &self.view.stored;
-        let options = match &self.job.question {
-            Question::Search(search) => search.options,
-            _ => AnswerOptions::default(),
-        };
-        // The size of a view counts hidden spans, so it must not choose which traces a restricted reader's limit lets through.
-        let is_restricted = self.job.caller.policy.is_restricted();
-        let is_large = view.block_traces() > self.limits.small_view;
-        let mut finished = Finished::new();
-        if self.view.has_several_places(view) {
-            if let Some(limit) = options.enough() {
-                finished = self.speculate(limit, is_large, is_restricted).await?;
-            }
-            let live_records: u64 = self
-                .view
-                .live
-                .iter()
-                .map(LivePart::records)
-                .fold(0, u64::saturating_add);
-            if !is_restricted && (is_large || live_records > self.limits.small_live) {
-                for needle in self.plan.needles(&self.job.question) {
-                    if self.by_needle(&needle).await? {
-                        return Ok(());
+    pub async fn execute(self: Rc<Self>, steps: Vec<Strategy>) -> Result<(), TraceSourceError> {
+        let (view, mut finished) = (&self.view.stored, Finished::new());
+        let whole = Rc::new(Self {
+            extent: TraceExtent::Whole,
+            ..Self::clone(&self)
+        });
+        for step in steps {
+            match step {
+                Strategy::Spans => self.by_spans().await?,
+                Strategy::Speculative { limit, tries_all } => {
+                    count("speculative");
+                    finished = self.speculate(view, limit, tries_all).await?;
+                }
+                Strategy::Candidates { limit } => {
+                    count("candidates");
+                    self.speculate(&view.with_blocks(Arc::default()), limit, false)
+                        .await?;
+                }
+                Strategy::Needle => {
+                    for needle in self.plan.needles(&self.job.question) {
+                        if whole.by_needle(&needle).await? {
+                            return Ok(());
+                        }
                     }
                 }
-                if is_large && options.order == Order::Newest && options.limit > 0 {
-                    self.newest_first(options).await?;
-                }
+                Strategy::NewestFirst { until } => self.newest_first(until).await?,
+                Strategy::Exact(search) => whole.exact(search, view, &finished, None).await?,
             }
         }
-        self.exact(view, &finished, None).await
+        Ok(())
     }
 
     /// Evaluates units as if no trace were split. The search completes their hits, and ends the query if enough of them still match.
-    /// The blocks of a small view are left out: their split traces are cheap to find.
     async fn speculate(
         self: &Rc<Self>,
+        view: &TenantView,
         limit: usize,
-        is_large: bool,
         tries_all: bool,
     ) -> Result<Finished, TraceSourceError> {
-        let mut view = self.view.stored.clone();
-        if is_large || tries_all {
-            count("speculative");
-        } else if self.view.live.is_empty() {
-            return Ok(Finished::new());
-        } else {
-            count("candidates");
-            view.blocks = Arc::default();
-        }
         let asked = self.leaving(Overlap::default());
         let state = Rc::new(Speculation::default());
-        let units = self.units(&asked.job, &view).await?.into_iter();
+        let units = self.units(&asked.job, view).await?.into_iter();
         let jobs = units.map(|unit| self.speculative_job(&asked, unit, limit, &state));
         let mut jobs: Vec<Job> = jobs.collect();
         let first = match tries_all {
@@ -118,7 +105,7 @@ impl Planner {
 
     fn speculative_job(
         self: &Rc<Self>,
-        asked: &Rc<DeferringJob>,
+        asked: &Rc<ExcludingJob>,
         unit: Unit,
         limit: usize,
         state: &Rc<Speculation>,
@@ -132,35 +119,33 @@ impl Planner {
             };
             let hits = taken(partial.found, traces)?;
             state.hits.update(|count| count + hits.len());
-            planner
-                .view
-                .has_parts
-                .update(|has_parts| has_parts || !hits.is_empty());
-            if let Place::Live(part, _) = unit.place {
-                planner
-                    .view
-                    .live_hits
-                    .borrow_mut()
-                    .extend(hits.iter().map(|hit| (hit.trace_id, part)));
-            }
+            let extent = match unit.place {
+                Place::Live(part, _) => TraceExtent::LivePart(part as u32),
+                Place::Stored(_) => TraceExtent::Part,
+            };
             if hits.len() < limit {
                 state.finished.borrow_mut().extend(unit.block_part());
             }
-            Ok((Some(JobOutput::Traces(hits)), partial.cost))
+            Ok((
+                Some(with_extent(JobOutput::Traces(hits), extent)),
+                partial.cost,
+            ))
         })
     }
 
     /// Evaluates the newest blocks as if there were no others, then more of them. A trace that starts after all other blocks have ended
     /// has no span in them, so none of those is missed. The search completes what is found, and ends the query when its page is settled.
-    async fn newest_first(self: &Rc<Self>, options: AnswerOptions) -> Result<(), TraceSourceError> {
+    async fn newest_first(self: &Rc<Self>, until: u64) -> Result<(), TraceSourceError> {
         let view = &self.view.stored;
-        let until = options.from.map_or(u64::MAX, |from| from.nanos);
+        let mut is_first = true;
         let mut least = self.limits.newest_traces;
         while let Some((newest, later)) = newest_blocks(view, least, until) {
-            if !self.view.has_parts.replace(true) {
+            if std::mem::take(&mut is_first) {
                 count("newest_first");
             }
-            self.exact(&newest, &Finished::new(), Some(later)).await?;
+            let search = SplitSearch::choose(self.view.size(&newest), &self.limits);
+            self.exact(search, &newest, &Finished::new(), Some(later))
+                .await?;
             // Its result lets the search see that nothing newer is left.
             self.stages.run(vec![self.empty_job()], Some(later)).await;
             least = newest.block_traces().max(1).saturating_mul(NEWEST_GROWTH);

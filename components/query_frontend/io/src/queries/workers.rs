@@ -1,6 +1,5 @@
 //! Who runs the jobs of queries.
 
-use std::cell::Cell;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -9,14 +8,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use vivace_boxed::boxed;
 use vivace_messages::peer_error::{is_of_other_release, remote_error};
-use vivace_messages::{Message, ask_error};
+use vivace_messages::{Message, ask_error, offload_if_large};
 use vivace_protocol::internal::{Gaps, QueryJob, Request, Source, wire};
 use vivace_querier::{Error, FoundMemory, JobAnswer, Querier, job_shards};
 use vivace_query_frontend::TraceSourceError;
+use vivace_query_metrics::MetricsPlan;
 use vivace_shards::mailbox::Reply;
 use vivace_shards::peer::{Peers, RemoteError};
 use vivace_shards::time::{Instant, sleep};
-use vivace_shards::{next_shard, shard_id};
 
 use super::jobs::failed;
 use crate::cluster::{Connections, Joined, LiveStores, PeerRequest};
@@ -27,6 +26,9 @@ const QUERIERS_TRIED: usize = 4;
 /// How long a job waits for the first querier, and how often it looks. Queriers call every 3 s.
 const QUERIER_WAIT: Duration = Duration::from_secs(7);
 const QUERIER_STEP: Duration = Duration::from_millis(50);
+
+/// A result takes about so many times the bytes of its message.
+const DECODED_GROWTH: usize = 3;
 
 /// Those that read a query's blocks, and those that have its live data.
 pub struct Workers {
@@ -41,9 +43,9 @@ pub(crate) enum BlockReaders {
     Own,
 }
 
-/// The shards of this process. Jobs go to them in turn.
+/// The shards of this process.
 #[derive(Clone)]
-pub struct Shards(Rc<(Peers<Message>, Cell<usize>)>);
+pub struct Shards(Rc<Peers<Message>>);
 
 pub(crate) struct Queriers {
     joined: Arc<Joined>,
@@ -52,11 +54,11 @@ pub(crate) struct Queriers {
 
 impl Shards {
     fn new(peers: Peers<Message>) -> Self {
-        Self(Rc::new((peers, Cell::new(shard_id()))))
+        Self(Rc::new(peers))
     }
 
     pub fn peers(&self) -> &Peers<Message> {
-        &self.0.0
+        &self.0
     }
 
     /// Those that run jobs: the first ones.
@@ -64,14 +66,17 @@ impl Shards {
         job_shards(self.peers().count())
     }
 
-    /// Sends a job to the next shard. Dropping the future ends the work.
+    /// Sends a job to the shard that has the fewest. Dropping the future ends the work.
     pub async fn run(
         &self,
+        querier: &Querier,
         message: impl FnOnce(Reply<Result<JobAnswer, Error>>) -> Message,
     ) -> Result<JobAnswer, TraceSourceError> {
-        let shard = next_shard(self.0.1.get(), self.count());
-        self.0.1.set(shard + 1);
-        let answer = self.peers().ask(shard, message).await;
+        let ask = |shard| self.peers().ask(shard, message);
+        let answer = querier
+            .scheduler()
+            .on_least_loaded_shard(self.peers().count(), ask)
+            .await;
         answer.map_err(ask_error)?.map_err(failed)
     }
 }
@@ -112,20 +117,20 @@ impl Workers {
         }
     }
 
-    /// Runs a job that reads blocks. Dropping the future ends the work.
+    /// Runs a job that reads blocks, and says whether a process of this `build` has run it. Dropping the future ends the work.
     #[boxed]
     pub(crate) async fn run(
         &self,
         querier: &Querier,
         job: &Arc<QueryJob>,
         mut source: Source,
-    ) -> Result<JobAnswer, TraceSourceError> {
+        build: &str,
+    ) -> Result<(JobAnswer, bool), TraceSourceError> {
         match &self.blocks {
             BlockReaders::Shards(shards) => {
                 let job = Arc::clone(job);
-                return shards
-                    .run(|reply| Message::Query { job, source, reply })
-                    .await;
+                let answer = shards.run(querier, |reply| Message::Query { job, source, reply });
+                return Ok((answer.await?, true));
             }
             BlockReaders::Queriers(queriers) => loop {
                 let request = Request::Run {
@@ -139,7 +144,10 @@ impl Workers {
                 };
                 match (queriers.ask(&message).await, source) {
                     (Ok((answer, gaps)), _) if gaps.is_empty() => {
-                        return partial(querier, job, &answer);
+                        return Ok((
+                            partial(querier, job, &answer).await?,
+                            wire::is_of_build(&answer, build),
+                        ));
                     }
                     // Queriers fail a job rather than leave something out.
                     (Ok((_, gaps)), _) => return Err(TraceSourceError::Failed(gaps.to_string())),
@@ -166,7 +174,7 @@ impl Workers {
             },
             BlockReaders::Own => {}
         }
-        querier.run(job, source).await.map_err(failed)
+        Ok((querier.run(job, source).await.map_err(failed)?, true))
     }
 }
 
@@ -207,14 +215,30 @@ impl Queriers {
 }
 
 /// Decodes what another process has found.
-pub fn partial(
+pub async fn partial(
     querier: &Querier,
     job: &Arc<QueryJob>,
     answer: &Bytes,
 ) -> Result<JobAnswer, TraceSourceError> {
-    let partial = wire::decode_partial(answer, querier.plan(job).map_err(failed)?.metrics())?;
+    decode(
+        answer.clone(),
+        querier.plan(job).map_err(failed)?.metrics().cloned(),
+    )
+    .await
+}
+
+/// `plan` is that of the job, if it is one for metrics.
+pub(super) async fn decode(
+    message: Bytes,
+    plan: Option<MetricsPlan>,
+) -> Result<JobAnswer, TraceSourceError> {
     let mut memory = FoundMemory::default();
-    memory.grows(answer.len()).map_err(failed)?;
+    memory.grows(message.len()).map_err(failed)?;
+    let partial = offload_if_large(message.len() * DECODED_GROWTH, move || {
+        wire::decode_partial(&message, plan.as_ref())
+    })
+    .await??;
+    memory.is_now(partial.memory_bytes()).map_err(failed)?;
     Ok(JobAnswer { partial, memory })
 }
 

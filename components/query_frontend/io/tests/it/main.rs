@@ -11,6 +11,7 @@ mod live_traces;
 mod non_interference;
 mod ordered;
 mod pruning;
+mod result_cache;
 mod server;
 mod sidecar_faults;
 mod sidecars;

@@ -87,6 +87,8 @@ pub struct Store {
     /// What the samplers report with every lookup.
     pub gaps: Gaps,
     pub config: Config,
+    /// Blocks say that Vivace has written them, so their times are trusted.
+    pub has_own_blocks: bool,
     /// The IDs of traces by their numbers. None: they count up.
     pub ids: Option<fn(u64) -> TraceId>,
     /// The most memory that was charged during a read of the bucket.
@@ -178,6 +180,7 @@ impl Store {
         for (object, bytes) in blooms.chain([(BlockObject::Data, data)]) {
             self.objects.insert(block_object(name, id, object), bytes);
         }
+        built.meta.replaces = self.has_own_blocks.then(Default::default);
         if let Some(like) = like {
             (built.meta.start_time, built.meta.end_time) = (like.start_time, like.end_time);
         }
@@ -446,7 +449,8 @@ impl Server {
         redactions.replace(ByTenant::new());
         let limits = SharedLimits::start(Arc::new(store.config.clone()), false)?;
         let limits = Rc::new(ShardLimits::new(Arc::new(limits)));
-        let frontend = frontend(&limits, &late, |_| false)?;
+        let shared = vivace_query_frontend::SharedQueryState::new(querier.scheduler());
+        let frontend = frontend(&limits, &late, &shared, |_| false)?;
         let truncated = vivace_truncation::TruncatedTraces::new(None);
         let deps = FrontendDeps {
             samplers: Some(store.clone()),

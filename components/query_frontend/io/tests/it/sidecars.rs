@@ -231,6 +231,7 @@ fn absence_and_damage_are_cached_but_a_store_error_is_not() {
     for case in ["absent", "damaged", "unavailable"] {
         simulate(1, move || async move {
             let (mut store, objects, target) = one_block().await;
+            store.config.query_frontend.result_cache = false;
             let key = objects.key(0);
             match case {
                 "absent" => drop(store.objects.remove(&key)),

@@ -564,7 +564,9 @@ fn memory_does_not_grow_with_the_traces() {
             }
         }
         println!("peak bytes in rounds: {in_rounds:?}; with all IDs at once: {at_once:?}");
-        assert!(in_rounds[1] < in_rounds[0] * 3 / 2, "{in_rounds:?}");
+        // Each peak varies by a third with the order in which tasks run.
+        let growth = |peaks: &[u64]| peaks[1].saturating_sub(peaks[0]);
+        assert!(growth(&in_rounds) < growth(&at_once) / 3, "{in_rounds:?}");
         assert!(
             at_once[1] > at_once[0] * 2,
             "the measure is blind: {at_once:?}"

@@ -22,6 +22,9 @@ use crate::jaeger::names::Names;
 use crate::jaeger::search::{Range, Search};
 use crate::jaeger::traces::Whole;
 use crate::params::BadParameter;
+use crate::query_log;
+use crate::run::Progress;
+use crate::stats::QueryStats;
 use crate::stream::{packets, wire};
 
 type Outcome = Result<(), QueryError>;
@@ -46,9 +49,14 @@ fn method(
     let path = format!("/jaeger.api_v3.QueryService/{name}");
     server.server_streaming(&path, async move |call: Call, sender: Sender| {
         let grant = call.grant::<Grant>()?;
-        let work = run(&api, &grant.callers, call.message, &sender);
-        let outcome = api.in_time_of(is_search, work).await;
-        outcome.map_err(|error| error.grpc())
+        let work = async {
+            run(&api, &grant.callers, call.message, &sender).await?;
+            let mut progress = Progress::default();
+            progress.cost.inspected_bytes = QueryStats::current().inspected_bytes();
+            Ok(progress)
+        };
+        api.serve_call(&grant, (query_log::JAEGER, ""), is_search, Box::pin(work))
+            .await
     })
 }
 

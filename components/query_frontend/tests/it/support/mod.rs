@@ -12,6 +12,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use http::Request;
 use http::request::Builder;
+use vivace_admission::{Capacity, Scheduler};
 use vivace_columns::ServiceStats;
 use vivace_columns::{BatchChunk, Bitmap, Chunk as _, Selection};
 use vivace_config::blocks::query_frontend::QueryFrontend;
@@ -354,6 +355,7 @@ pub fn trace(number: u128, start: u64) -> TraceResult {
             }],
         }],
         sort_key_block: None,
+        extent: Default::default(),
     }
 }
 
@@ -413,6 +415,7 @@ pub fn config() -> QueryConfig {
 pub struct World {
     pub script: Script,
     pub address: SocketAddr,
+    pub scheduler: Arc<Scheduler>,
 }
 
 pub fn deps(script: &Script, config: QueryConfig) -> ApiDeps {
@@ -430,6 +433,7 @@ pub fn deps(script: &Script, config: QueryConfig) -> ApiDeps {
         limits: Rc::new(ShardLimits::new(Arc::clone(&state.limits.0))),
         is_sampled: Box::new(move |tenant| state.sampled.borrow().contains(tenant)),
         external: None,
+        shared: SharedQueryState::new(&Arc::default()),
         queries: Some(QueryDeps {
             source: Rc::new(script.clone()),
             config,
@@ -450,6 +454,20 @@ impl World {
         Self::serve(script, deps)
     }
 
+    /// With a fixed number of slots.
+    pub fn with_slots(config: QueryConfig, slots: usize) -> Self {
+        let script = Script::default();
+        let mut deps = deps(&script, config);
+        let capacity = Capacity {
+            min_slots: slots,
+            max_slots: slots,
+            query_slots: slots,
+            result_bytes: 1 << 20,
+        };
+        deps.shared = SharedQueryState::new(&Arc::new(Scheduler::with_capacity(capacity)));
+        Self::serve(script, deps)
+    }
+
     /// Over another source of queries.
     pub fn start_over(config: QueryConfig, source: Rc<dyn QuerySource>) -> Self {
         let script = Script::default();
@@ -461,6 +479,7 @@ impl World {
     fn serve(script: Script, deps: ApiDeps) -> Self {
         let address: SocketAddr = ADDRESS.parse().unwrap();
         let listener = TcpListener::bind(address, ListenOptions::default()).unwrap();
+        let scheduler = Arc::clone(&deps.shared.scheduler);
         let frontend = Frontend::new(deps);
         let mut router = Router::new(vivace_tenants::TenantHeader::new(true, true).gate(""));
         for route in frontend.routes().unwrap() {
@@ -472,7 +491,11 @@ impl World {
             serve(listener, Rc::new(router), options, shutdown::signal()).await
         })
         .detach();
-        Self { script, address }
+        Self {
+            script,
+            address,
+            scheduler,
+        }
     }
 
     pub async fn get_with(&self, tenant: &str, target: &str, accept: &str) -> Answer {

@@ -19,7 +19,6 @@ use super::{Shard, Store};
 use crate::cluster::Cluster;
 use crate::modules::{Module, State};
 use crate::target::Target;
-use crate::version::{REVISION, VIVACE_VERSION};
 
 /// From now on `sources` answers queries.
 pub fn connect(
@@ -39,7 +38,7 @@ pub fn connect(
         truncated: Arc::clone(&store.truncated),
         caches: store.cache_servers.clone(),
         samplers: Some(samplers),
-        build: format!("{VIVACE_VERSION}:{REVISION}"),
+        build: crate::version::build(),
     };
     let queries = vivace_query_frontend_io::connect(sources, deps);
     shard.set(Module::QueryFrontend, State::Running);

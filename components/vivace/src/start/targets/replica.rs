@@ -40,7 +40,13 @@ impl Sequence<'_> {
             self.keep(live_store::start_microservice(shard, live, cluster, &querier).await?);
         let shortfalls = Arc::clone(&cluster.shortfalls);
         let redactions = Arc::clone(&process.store.redactions);
-        (self.queries).connect(shards.clone(), querier.clone(), shortfalls, redactions);
+        (self.queries).connect(
+            shards.clone(),
+            querier.clone(),
+            shortfalls,
+            redactions,
+            &crate::version::build(),
+        );
         if shard.id == 0 {
             let owned = live_store::own_partition(shard, cluster).await?;
             self.add(owned.with(distributor::await_active_partition(shard, cluster)?));

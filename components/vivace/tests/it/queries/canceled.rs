@@ -63,3 +63,44 @@ fn clients_that_go_away_leave_no_work_behind() -> Result {
     );
     still_fine(&server, spans, from, "clients that went away")
 }
+
+#[test]
+fn an_operator_cancels_queries_and_abandoned_ones_are_logged() -> Result {
+    let server = Server::with_yaml("query_frontend: {log_queries_longer_than: 1ns}\n")?;
+    post_spans(&server, 3, 100)?;
+    let query = "{} >> {} | rate() by (span:id) | topk(1)";
+    let url = with_params(RANGE, &[("q", query), ("since", "10m"), ("step", "1s")]);
+    let is_logged = |error: &str| {
+        let fields = [query, "status_code=499", "cpu_seconds=", error];
+        server
+            .log()
+            .lines()
+            .any(|line| fields.iter().all(|field| line.contains(field)))
+    };
+    // A query may end before it is canceled or abandoned.
+    eventually(Duration::from_secs(120), || {
+        let mut clients = Vec::new();
+        for _ in 0..4 {
+            let mut client = TcpStream::connect(("127.0.0.1", server.http))?;
+            client.write_all(format!("GET {url} HTTP/1.1\r\nhost: x\r\n\r\n").as_bytes())?;
+            clients.push(client);
+        }
+        let page = server.get_with("/status/queries", &[("accept", "application/json")])?;
+        let page: serde_json::Value = serde_json::from_str(&page.text())?;
+        if let Some(last) = page["queries"].as_array().ok_or("no list")?.last() {
+            assert_eq!(
+                (&last["query"], &last["tenant"]),
+                (&query.into(), &"single-tenant".into())
+            );
+            let id = last["id"].as_str().ok_or("no ID")?;
+            server.request("DELETE", &format!("/status/queries/{id}"), &[])?;
+        }
+        Ok(is_logged("canceled by an operator") && is_logged("context canceled"))
+    })?;
+    assert_eq!(
+        server.request("DELETE", "/status/queries/1", &[])?.status,
+        404
+    );
+    assert!(server.metric("vivace_query_cpu_seconds_total{tenant=\"single-tenant\"}")? > Some(0.0));
+    Ok(())
+}

@@ -292,6 +292,7 @@ fn trace() -> TraceResult {
             }],
         }],
         sort_key_block: None,
+        extent: Default::default(),
     }
 }
 

@@ -153,6 +153,7 @@ fn trace() -> impl Strategy<Value = TraceResult> {
             services,
             span_sets,
             sort_key_block: None,
+            extent: Default::default(),
         }
     })
 }
@@ -194,7 +195,7 @@ proptest! {
         let mut partial = Partial {
             found: JobOutput::Traces(traces),
             apart: parts.collect(),
-            cost: Cost { inspected_bytes, inspected_spans, reads, read_bytes, sources },
+            cost: Cost { cpu_time: Default::default(), inspected_bytes, inspected_spans, reads, read_bytes, sources },
         };
         let sent = |partial: &Partial| {
             decode_partial(&encode_partial(partial).unwrap(), None).unwrap()
