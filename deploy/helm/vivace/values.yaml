@@ -139,6 +139,8 @@ tempo:
   querier: {}
   queryFrontend: {}
   liveStore: {}
+  backendScheduler: {}
+  backendWorker: {}
   metricsGenerator:
     # Span metrics and service graphs, unless the overrides name other processors.
     enabled: false

@@ -89,6 +89,13 @@ def test_moved_values_do_what_their_successors_do():
     assert render(*CLUSTER, key, old).objects == render(*CLUSTER, key, new).objects != render(*CLUSTER, key).objects
 
 
+def test_the_backend_of_chart_3_is_configured_as_by_the_components_values():
+    scheduler, worker = "{provider: {compaction: {compaction: {block_retention: 99h}}}}", "{compaction: {compacted_block_retention: 25m}}"
+    old = f"tempo: {{backendScheduler: {scheduler}, backendWorker: {worker}}}"
+    new = f"{{backendScheduler: {{config: {scheduler}}}, backendWorker: {{config: {worker}}}}}"
+    assert render(old).objects == render(new).objects != render().objects
+
+
 LIMITS = "{metrics_generator_processors: [span-metrics, local-blocks], ingestion_rate_limit_bytes: 7000000, max_bytes_per_trace: 9}"
 TENANT = "{a: {ingestion_rate_limit_bytes: 5, ingestion_burst_size_bytes: 6, block_retention: 5h}}"
 

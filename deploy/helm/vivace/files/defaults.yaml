@@ -84,6 +84,8 @@ tempo:
   querier: {}
   queryFrontend: {}
   liveStore: {}
+  backendScheduler: {}
+  backendWorker: {}
   metricsGenerator:
     enabled: false
     remoteWriteUrl: ""

@@ -268,13 +268,16 @@ gateway:
   {{- $layers = prepend $layers (dict "overrides" (dict "user_configurable_overrides" $user)) }}
 {{- end }}
 
-{{- /* Tempo's charts have had the retention in three places. Only the worker's counts. */}}
+{{- /* Tempo's charts have had the retention in several places. Only the worker's counts. */}}
 {{- $scheduled := ((($v.backendScheduler.config).provider).compaction).compaction | default dict }}
 {{- $compacted := ($v.compactor.config).compaction | default dict }}
 {{- range $old := list $compacted $scheduled }}
   {{- $layers = append $layers (dict "backend_worker" (dict "compaction" (pick $old "block_retention" "compacted_block_retention"))) }}
 {{- end }}
 {{- $layers = append $layers (dict "backend_worker" $v.backendWorker.config) }}
+{{- with ((($tempo.backendScheduler).provider).compaction).compaction }}
+  {{- $layers = append $layers (dict "backend_worker" (dict "compaction" (pick . "block_retention" "compacted_block_retention"))) }}
+{{- end }}
 {{- with pick $compacted "compaction_window" "max_compaction_objects" "max_block_bytes" }}
   {{- $layers = prepend $layers (dict "backend_scheduler" (dict "provider" (dict "compaction" (dict "compaction" .)))) }}
 {{- end }}
@@ -310,7 +313,8 @@ gateway:
   {{- if not (hasPrefix "opencensus" $name) }}{{ $_ := set $receivers $name $receiver }}{{ end }}
 {{- end }}
 {{- $layers = append $layers (dict "server" $tempo.server "storage" $tempo.storage "overrides" $tempo.overrides "querier" $tempo.querier
-      "query_frontend" $tempo.queryFrontend "live_store" $tempo.liveStore "distributor" (dict "receivers" $receivers)) }}
+      "query_frontend" $tempo.queryFrontend "live_store" $tempo.liveStore "backend_scheduler" $tempo.backendScheduler
+      "backend_worker" $tempo.backendWorker "distributor" (dict "receivers" $receivers)) }}
 
 {{- include "vivace.merge" (prepend $layers $config) }}
 {{- include "vivace.migrate.config" . }}

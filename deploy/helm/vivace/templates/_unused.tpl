@@ -5,7 +5,7 @@ warning names that match, unless `except` matches the path.
 {{- define "vivace.unused.rules" -}}
 {{- $v := .root.Values }}
 {{- $components := include "vivace.table" . | fromYaml | keys | join "|" }}
-{{- $blocks := `adaptiveTraces|multitenancyEnabled|streamOverHTTPEnabled|mcp|storage|ingest|overrides|userConfigurableOverrides|memberlist|cache|\w+\.config|tempo\.(retention|storage|overrides|querier|queryFrontend|liveStore|metricsGenerator|multitenancyEnabled)` }}
+{{- $blocks := `adaptiveTraces|multitenancyEnabled|streamOverHTTPEnabled|mcp|storage|ingest|overrides|userConfigurableOverrides|memberlist|cache|\w+\.config|tempo\.(retention|storage|overrides|querier|queryFrontend|liveStore|backendScheduler|backendWorker|metricsGenerator|multitenancyEnabled)` }}
 {{- $shared := `(distributor|liveStore|querier|queryFrontend|metricsGenerator|backend\w+|compactor)\.config|metricsGenerator\.(enabled|kind)|gateway\.(enabled|auth|trust|accessPolicies|oidc|mtls|anonymous|tokens|limits|audit|store|service|ingress)` }}
 - when: {{ .scalable }}
   values: ^({{ $components }})\.\w+
