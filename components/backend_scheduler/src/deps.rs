@@ -77,6 +77,13 @@ pub trait TraceHider {
         criteria: &'a Criteria,
     ) -> LocalBoxFuture<'a, Option<usize>>;
 
+    /// Returns the IDs of all traces that match a query. Requires [`Self::can_hide`].
+    fn find<'a>(
+        &'a self,
+        tenant: &'a str,
+        criteria: &'a Criteria,
+    ) -> LocalBoxFuture<'a, Result<Vec<[u8; 16]>, SchedulerRefusal>>;
+
     /// Hides the traces that are asked for. It is durable when this resolves.
     fn hide<'a>(
         &'a self,

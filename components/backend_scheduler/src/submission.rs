@@ -11,17 +11,19 @@ use vivace_shards::breathe;
 use crate::deps::CompactionOverrides;
 use crate::inner::{Inner, now};
 use crate::jobs::{Job, Stage, Task, nanos};
-use crate::limits::{BLOCKS_PER_BREATH, JOBS_PER_BREATH};
+use crate::limits::{BLOCKS_PER_BREATH, JOBS_PER_BREATH, TRACE_IDS};
 use crate::redaction::batch::{AWAITS_LOG, Batch};
-use crate::redaction::submit::{check, include, overlaps};
+use crate::redaction::submit::{check, include, is_extended, overlaps};
 use crate::state::State;
 use crate::work_list::Trouble;
 use crate::{Hiding, Repeat, Scheduler, SchedulerRefusal};
 
+const EXTENDED_QUERY: &str = "a query with more than = on span and resource attributes";
+
 /// A redaction that was accepted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Submitted {
-    /// Empty if there is nothing to do; only from [`Scheduler::count_and_redact`].
+    /// Empty if there is nothing to do.
     pub batch: String,
     /// Blocks that are looked at. Others may follow: those that are being compacted now.
     pub jobs: usize,
@@ -38,7 +40,28 @@ impl Scheduler {
         criteria: Criteria,
         dry_run: bool,
     ) -> Result<Submitted, SchedulerRefusal> {
-        self.submit(tenant, criteria, dry_run, false).await
+        check(&criteria).map_err(SchedulerRefusal::Invalid)?;
+        if !is_extended(&criteria) {
+            return self.submit(tenant, criteria, dry_run, false).await;
+        }
+        let ids = self.inner.find_traces(tenant, &criteria).await?;
+        let traces = Some(ids.len());
+        let submitted = match ids.len() {
+            0 => Submitted::default(),
+            1..=TRACE_IDS => {
+                self.submit(tenant, Criteria::TraceIds(ids), dry_run, false)
+                    .await?
+            }
+            count => {
+                return Err(SchedulerRefusal::Invalid(format!(
+                    "the query matches {count} traces, and nothing was removed: the limit for {EXTENDED_QUERY} is {TRACE_IDS}; narrow its time range"
+                )));
+            }
+        };
+        Ok(Submitted {
+            traces,
+            ..submitted
+        })
     }
 
     /// As [`Self::redact`], with the number of matching traces. A query or a dry run that matches none starts nothing, so a corrected one
@@ -53,6 +76,16 @@ impl Scheduler {
         check(&criteria).map_err(SchedulerRefusal::Invalid)?;
         self.inner.check_open()?;
         self.inner.cancel_dry_run(tenant);
+        if is_extended(&criteria) {
+            if !dry_run {
+                return self.redact(tenant, criteria, false).await;
+            }
+            let traces = Some(self.inner.find_traces(tenant, &criteria).await?.len());
+            return Ok(Submitted {
+                traces,
+                ..Submitted::default()
+            });
+        }
         if !dry_run && matches!(criteria, Criteria::Query { .. }) {
             return self.submit(tenant, criteria, false, true).await;
         }
@@ -84,7 +117,6 @@ impl Scheduler {
         dry_run: bool,
         needs_match: bool,
     ) -> Result<Submitted, SchedulerRefusal> {
-        check(&criteria).map_err(SchedulerRefusal::Invalid)?;
         let inner = &*self.inner;
         inner.check_open()?;
         // Traces may be on their way to the first block.
@@ -152,6 +184,22 @@ impl Scheduler {
 }
 
 impl Inner {
+    /// Returns the traces of a query that workers may not be able to run.
+    async fn find_traces(
+        &self,
+        tenant: &str,
+        criteria: &Criteria,
+    ) -> Result<Vec<[u8; 16]>, SchedulerRefusal> {
+        self.check_open()?;
+        if !self.deps.hider.can_hide(criteria) {
+            return Err(SchedulerRefusal::Invalid(format!(
+                "this scheduler has no ingest.kafka configured, so it cannot run {EXTENDED_QUERY}; search for the traces, and redact them by ID"
+            )));
+        }
+        self.check_may_follow(tenant, criteria)?;
+        self.deps.hider.find(tenant, criteria).await
+    }
+
     /// Runs a redaction again, for the blocks that are not known to be clean.
     pub(crate) async fn repeat_redaction(&self, repeat: Repeat) -> Result<(), SchedulerRefusal> {
         let (tenant, id) = (&repeat.tenant, &repeat.batch);

@@ -70,6 +70,7 @@ enum Command {
     },
     /// Compacts small blocks into larger ones, as a server would, until nothing is left to compact.
     ///
+    /// It also rewrites all vParquet3 blocks, which searches cannot read.
     /// No backend scheduler may be active on this bucket; one that starts waits until the command has finished.
     /// The command is safe to interrupt, and resumes when it is run again.
     #[command(override_usage = "vivace backend compact --config.file=FILE [OPTIONS]")]
@@ -110,6 +111,8 @@ struct Redact {
     /// Select all traces that match this TraceQL query, such as '{ span.user.id = "17" }'.
     #[arg(long, conflicts_with = "trace_ids")]
     query: Option<String>,
+    #[command(flatten)]
+    range: vivace_cli::RedactionRange,
     /// Remove the traces. This cannot be undone.
     #[arg(long)]
     apply: bool,
@@ -180,7 +183,7 @@ fn redact(wanted: &Redact, token: Option<String>) -> Result<String, BoxError> {
     let criteria = match &wanted.query {
         Some(query) => Criteria::Query {
             text: query.clone(),
-            window: None,
+            window: wanted.range.window()?,
         },
         None => {
             let ids = wanted.trace_ids.iter().map(|text| {
@@ -216,6 +219,9 @@ fn report(wanted: &Redact, submitted: &Submitted) -> String {
         None => "the server has not counted the matching traces; see its log\n".to_owned(),
     };
     text += &match (batch.is_empty(), wanted.apply) {
+        (true, _) if *traces == Some(0) && wanted.query.iter().any(|text| text.contains("=~")) => {
+            "nothing is removed; check the tenant and the query: =~ must match the whole value, as in \".*token=.*\"\n".to_owned()
+        }
         (true, _) if *traces == Some(0) && wanted.query.is_some() => {
             "nothing is removed; check the tenant and the types in the query: \"17\" matches a string, 17 a number\n".to_owned()
         }

@@ -247,6 +247,22 @@ impl TraceHider for HiddenTraces {
         .boxed_local()
     }
 
+    fn find<'a>(
+        &'a self,
+        tenant: &'a str,
+        criteria: &'a Criteria,
+    ) -> LocalBoxFuture<'a, Result<Vec<[u8; 16]>, SchedulerRefusal>> {
+        async move {
+            Ok(self
+                .to_redact(tenant, criteria)
+                .await?
+                .iter()
+                .map(|id| id.0)
+                .collect())
+        }
+        .boxed_local()
+    }
+
     fn hide<'a>(
         &'a self,
         (tenant, batch): (&'a str, &'a str),

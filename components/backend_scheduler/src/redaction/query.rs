@@ -1,9 +1,20 @@
-//! Which queries may say what has to go: one spanset that compares attributes of spans and resources for equality.
+//! Which queries may say what has to go: one spanset with positive conditions on the contents of a span.
 
-use vivace_traceql::{BinaryOp, Body, Compare, Element, Expr, Field, Scope, SpansetExpr, parse};
+use vivace_traceql::{
+    BinaryOp, Body, Compare, Element, Expr, Field, Intrinsic, Scope, SpansetExpr, parse,
+};
+
+/// Who accepts a redaction query.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum QueryForm {
+    /// Only `=` on span and resource attributes, which all schedulers and workers accept.
+    Portable,
+    /// Release 0.3 and Tempo reject it, so the IDs of its traces are stored and sent in its place.
+    Extended,
+}
 
 /// The error says what is wrong.
-pub(crate) fn check(text: &str) -> Result<(), String> {
+pub(crate) fn check(text: &str) -> Result<QueryForm, String> {
     let query = parse(text).map_err(|error| format!("invalid query: {error}"))?;
     vivace_traceql::validate(&query).map_err(|error| format!("invalid query: {error}"))?;
     let Body::Spans(pipeline) = &query.body else {
@@ -24,34 +35,50 @@ fn only(what: &str) -> String {
 }
 
 /// The parser bounds the depth.
-fn check_filter(filter: &Expr) -> Result<(), String> {
+fn check_filter(filter: &Expr) -> Result<QueryForm, String> {
+    let extended = |field: &Field| check_field(field).and(Ok(QueryForm::Extended));
     match filter {
         Expr::Binary {
             op: BinaryOp::And | BinaryOp::Or,
             left,
             right,
-        } => check_filter(left).and_then(|()| check_filter(right)),
+        } => Ok(check_filter(left)?.max(check_filter(right)?)),
         Expr::Binary {
-            op: BinaryOp::Compare(Compare::Equal),
+            op: BinaryOp::Compare(op @ (Compare::Equal | Compare::Regex)),
             left,
             right,
-        } => match (&**left, &**right) {
-            (Expr::Field(field), Expr::Static(_)) | (Expr::Static(_), Expr::Field(field)) => {
-                check_field(field)
-            }
+        } => match (op, &**left, &**right) {
+            (Compare::Equal, Expr::Field(field), Expr::Static(_))
+            | (Compare::Equal, Expr::Static(_), Expr::Field(field)) => check_field(field),
+            (_, Expr::Field(field), Expr::Static(_)) => extended(field),
             _ => Err(only("comparisons of an attribute with a value")),
         },
-        _ => Err(only("comparisons with =, joined by && and ||")),
+        Expr::Exists(inner) => match &**inner {
+            Expr::Field(field @ Field::Attribute(_)) => extended(field),
+            // Every span has a name, so that would be `{}`.
+            _ => Err(only("attributes before != nil")),
+        },
+        _ => Err(only(
+            "comparisons with =, =~ and != nil, joined by && and ||",
+        )),
     }
 }
 
-fn check_field(field: &Field) -> Result<(), String> {
+fn check_field(field: &Field) -> Result<QueryForm, String> {
     match field {
         Field::Attribute(attribute)
             if !attribute.parent && matches!(attribute.scope, Scope::Span | Scope::Resource) =>
         {
-            Ok(())
+            Ok(QueryForm::Portable)
         }
-        _ => Err(only("attributes with the scope span. or resource.")),
+        Field::Attribute(attribute) if !attribute.parent && attribute.scope == Scope::Event => {
+            Ok(QueryForm::Extended)
+        }
+        Field::Intrinsic(Intrinsic::Name | Intrinsic::StatusMessage | Intrinsic::EventName) => {
+            Ok(QueryForm::Extended)
+        }
+        _ => Err(only(
+            "name, statusMessage, event:name and attributes with the scope span., resource. or event.",
+        )),
     }
 }

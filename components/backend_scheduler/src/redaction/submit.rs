@@ -71,8 +71,13 @@ pub(crate) fn check(criteria: &Criteria) -> Result<(), String> {
         } if *start <= 0 || start >= end => {
             Err("a time window requires a start and an end in Unix nanoseconds, with the start before the end".into())
         }
-        Criteria::Query { text, .. } => query::check(text),
+        Criteria::Query { text, .. } => query::check(text).map(drop),
     }
+}
+
+/// Returns whether the criteria are a query that has to be replaced by the IDs of its traces.
+pub(crate) fn is_extended(criteria: &Criteria) -> bool {
+    matches!(criteria, Criteria::Query { text, .. } if query::check(text) == Ok(query::QueryForm::Extended))
 }
 
 /// Short ids have zeros in front.

@@ -2,7 +2,7 @@ use bytes::Bytes;
 use vivace_protocol::backend_work::Criteria;
 use vivace_protocol::tempopb::backend_scheduler::TraceQlSelector;
 
-use super::submit::criteria;
+use super::submit::{criteria, is_extended};
 
 fn query(text: &str, window: (i64, i64)) -> Result<Criteria, String> {
     let query = text.to_owned();
@@ -16,16 +16,29 @@ fn a_redaction_says_clearly_what_has_to_go() {
         r#"{ span.user = "a" && (span.n = 5 || resource.x = true) }"#,
         r#"{ "a" = span.user }"#,
     ] {
-        assert!(query(text, (0, 0)).is_ok(), "{text}");
+        assert!(!is_extended(&query(text, (0, 0)).unwrap()), "{text}");
+    }
+    for text in [
+        r#"{ name = "a" }"#,
+        r#"{ span.a = 1 || span.url.full =~ ".*token=.*" }"#,
+        "{ resource.user != nil }",
+        r#"{ event.exception.message = "a" }"#,
+    ] {
+        assert!(is_extended(&query(text, (0, 0)).unwrap()), "{text}");
     }
     for text in [
         "",
         "{",
         "{}",
         r#"{ .user = "a" }"#,
-        r#"{ name = "a" }"#,
+        r#"{ rootName = "a" }"#,
+        r#"{ trace:id =~ ".*" }"#,
+        "{ name != nil }",
+        "{ !(span.user != nil) }",
+        r#"{ "a" =~ span.user }"#,
+        "{ span.user != nil || true }",
         r#"{ span.user != "a" }"#,
-        r#"{ span.user =~ "a.*" }"#,
+        r#"{ span.user !~ "a.*" }"#,
         r#"{ span.a = span.b }"#,
         r#"{ parent.span.user = "a" }"#,
         r#"{ !(span.user = "a") }"#,

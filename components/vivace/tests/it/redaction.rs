@@ -208,6 +208,37 @@ fn wait_for_release(server: &Server) -> Result {
 }
 
 #[test]
+fn a_pattern_is_redacted_within_its_range_and_stored_as_ids() -> Result {
+    let server = start("max_trace_idle: 100ms, max_trace_live: 200ms, max_block_duration: 1s")?;
+    fill(&server)?;
+    wait_for_release(&server)?;
+    let redact = |more: &[&str]| {
+        redact_at(
+            server.grpc,
+            &[
+                &["--query", r#"{ span.user =~ "hunter.*" && name = "n" }"#],
+                more,
+            ]
+            .concat(),
+        )
+    };
+    assert!(redact(&[])?.starts_with("2 traces match"));
+    assert!(redact(&["--end=now-1h", "--apply"])?.starts_with("no trace matches"));
+    assert!(
+        redact_at(
+            server.grpc,
+            &["--trace-id", STAYS[0], "--since=1h", "--apply"]
+        )
+        .is_err()
+    );
+    assert!(redact(&["--since=1h", "--apply"])?.starts_with("2 traces match"));
+    assert!(!fs::read_to_string(server.data().join("blocks/work.json"))?.contains("hunter"));
+    check_hidden(&server)?;
+    wait_for_release(&server)?;
+    check_hidden(&server)
+}
+
+#[test]
 fn resent_and_late_spans_in_an_open_section_are_redacted() -> Result {
     let mut server = start("max_trace_idle: 100ms, max_trace_live: 200ms, max_block_duration: 1s")?;
     let span = serde_json::json!({"traceId": GONE[0], "spanId": "0000000000000001", "name": SECRET,

@@ -153,6 +153,15 @@ impl TraceHider for World {
         ready(self.matching.get()).boxed_local()
     }
 
+    fn find<'a>(
+        &'a self,
+        _: &'a str,
+        _: &'a Criteria,
+    ) -> LocalBoxFuture<'a, Result<Vec<[u8; 16]>, SchedulerRefusal>> {
+        let ids = 1..=self.matching.get().unwrap() as u128;
+        ready(Ok(ids.map(u128::to_be_bytes).collect())).boxed_local()
+    }
+
     fn hide<'a>(
         &'a self,
         (tenant, batch): (&'a str, &'a str),
