@@ -76,14 +76,19 @@ impl Api {
     pub(crate) fn search_bounds(&self, callers: &[Caller]) -> Result<Bounds, QueryError> {
         let config = &self.queries()?.config;
         let limits = self.limits(callers);
-        let own = limits
+        let mut own = limits
             .iter()
             .map(|limits| nanos(limits.max_search_duration.as_std()));
+        let max_range = strictest(own.clone(), config.search.max_range);
         Ok(Bounds {
             now: unix_nanos(),
             default_range: config.search.default_range,
             cutoff: config.cutoff,
-            max_range: strictest(own, config.search.max_range),
+            max_range,
+            max_range_key: match own.any(|own| own == max_range) {
+                true => "the tenant's override read.max_search_duration",
+                false => "query_frontend.search.max_duration",
+            },
         })
     }
 
@@ -107,14 +112,19 @@ impl Api {
         traced::asked(callers, &raw.query);
         let config = &self.queries()?.config;
         let limits = self.limits(callers);
-        let own = limits
+        let mut own = limits
             .iter()
             .map(|limits| nanos(limits.max_metrics_duration.as_std()));
+        let max_range = strictest(own.clone(), config.metrics.max_range);
         let bounds = Bounds {
             now: unix_nanos(),
             default_range: 0,
             cutoff: config.cutoff,
-            max_range: strictest(own, config.metrics.max_range),
+            max_range,
+            max_range_key: match own.any(|own| own == max_range) {
+                true => "the tenant's override read.max_metrics_duration",
+                false => "query_frontend.metrics.max_duration",
+            },
         };
         let own = limits
             .iter()

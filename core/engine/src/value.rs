@@ -368,7 +368,7 @@ pub fn total_order(left: Val<'_>, right: Val<'_>) -> Ordering {
         })
 }
 
-/// A value as a key: the same type and the same value. Span ids are texts.
+/// A value as a key: the same type and the same value, or an integer and the double that equals it. Span ids are texts.
 #[derive(Clone, Copy, Debug)]
 pub struct Key<'c>(pub Val<'c>);
 
@@ -378,7 +378,10 @@ impl PartialEq for Key<'_> {
             (Val::Nil, Val::Nil) => true,
             (Val::Failed, Val::Failed | Val::Bool(false)) | (Val::Bool(false), Val::Failed) => true,
             (Val::Int(a), Val::Int(b)) | (Val::Duration(a), Val::Duration(b)) => a == b,
-            (Val::Float(a), Val::Float(b)) => a.to_bits() == b.to_bits(),
+            (Val::Float(a), Val::Float(b)) => a.to_bits() == b.to_bits() || a == b,
+            (Val::Int(a), Val::Float(b)) | (Val::Float(b), Val::Int(a)) => {
+                Static::whole_number(b) == Some(a)
+            }
             (Val::Text(a), Val::Text(b)) => a == b,
             (Val::SpanId(a), Val::SpanId(b)) => a == b,
             (Val::Bool(a), Val::Bool(b)) => a == b,
@@ -398,7 +401,9 @@ impl Hash for Key<'_> {
             Val::Nil => 0_u8.hash(state),
             Val::Failed => false.hash(state),
             Val::Int(value) | Val::Duration(value) => value.hash(state),
-            Val::Float(value) => value.to_bits().hash(state),
+            Val::Float(value) => Static::whole_number(value)
+                .unwrap_or(value.to_bits().cast_signed())
+                .hash(state),
             Val::Text(bytes) => bytes.hash(state),
             Val::Bool(value) => value.hash(state),
             Val::Status(status) => status.hash(state),

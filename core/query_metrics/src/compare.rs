@@ -11,7 +11,7 @@ use vivace_pause::Pacer;
 use vivace_traceql::{Field, Intrinsic, MetricsFunction, Static};
 
 use crate::accumulate::{Count, Room, Slot as _, Window};
-use crate::labels::{ValueKey, field_name, type_rank, value_text};
+use crate::labels::{ValueKey, field_name, is_same_label, type_rank, unify_label, value_text};
 use crate::limits::{GROUP_WORK, MAX_COMPARE_ATTRIBUTES, MAX_COMPARE_VALUES};
 use crate::reuse::Shift;
 
@@ -101,14 +101,25 @@ impl Comparison {
 
     /// The number of a value of an attribute; good until `prune`.
     pub(crate) fn value(&mut self, attribute: u32, value: Static) -> u32 {
+        self.value_by(attribute, value, is_same_label)
+    }
+
+    /// Like `value`, with another test for equal values.
+    pub(crate) fn value_by(
+        &mut self,
+        attribute: u32,
+        value: Static,
+        is_same: impl Fn(&Static, &Static) -> bool,
+    ) -> u32 {
         let Some(counts) = self.attributes.get_mut(attribute as usize) else {
             return u32::MAX;
         };
         let next = counts.values.len() as u32;
         let value = ValueKey(value);
         let (hash, ValueKey(value)) = (self.hasher.hash_one(&value) as u32, value);
-        let is_equal =
-            |known: &(u32, u32)| known.0 == hash && counts.values[known.1 as usize].0 == value;
+        let is_equal = |known: &(u32, u32)| {
+            known.0 == hash && is_same(&counts.values[known.1 as usize].0, &value)
+        };
         let entry = counts
             .index
             .entry(spread(hash), is_equal, |known| spread(known.0));
@@ -116,6 +127,8 @@ impl Comparison {
         if number == next {
             counts.values.push((value, Sides::default()));
             self.values += 1;
+        } else {
+            unify_label(&mut counts.values[number as usize].0, &value);
         }
         number
     }

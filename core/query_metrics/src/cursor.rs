@@ -180,7 +180,7 @@ impl<'c> FieldCursor<'c> {
         cursor.cell(owner)
     }
 
-    /// The values of an attribute that stands several times on a span.
+    /// The values of an attribute that stands several times on a span, or the element of an array of one.
     #[cold]
     pub(crate) fn each(
         &mut self,
@@ -192,7 +192,9 @@ impl<'c> FieldCursor<'c> {
             let cell = self.cell(column, span, selection)?;
             let cells = self.columns[column].cells;
             let bits = cells.bits.get(cell).copied()?;
-            Some(elements_of(cells.kind(cell), cells.array(bits)))
+            let (kind, words) = (cells.kind(cell), cells.array(bits));
+            let counts = kind == CellKind::Several || words.len() == 1;
+            Some(elements_of(kind, if counts { words } else { &[] }))
         });
         found.into_iter().flatten()
     }

@@ -48,9 +48,46 @@ pub(crate) fn label_value(value: Static) -> Static {
     }
 }
 
+fn integer_of(value: &Static) -> Option<i64> {
+    match *value {
+        Static::Int(number) => Some(number),
+        Static::Float(number) => Static::whole_number(number),
+        _ => None,
+    }
+}
+
+/// Returns whether two values are one label. `1` and `1.0` are, as they are equal in filters.
+#[inline]
+pub(crate) fn is_same_label(a: &Static, b: &Static) -> bool {
+    a == b || integer_of(a).is_some_and(|number| integer_of(b) == Some(number))
+}
+
+/// Chooses between two values that are one label, whichever came first: `1` rather than `1.0`, and `0.0` rather than `-0.0`.
+#[inline]
+pub(crate) fn unify_label(known: &mut Static, other: &Static) {
+    if let Static::Float(number) = known
+        && (matches!(other, Static::Int(_)) || number.is_sign_negative())
+    {
+        *known = other.clone();
+    }
+}
+
 /// Values of a group: labels without their names. Two groups are one if their labels are.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub(crate) struct GroupKey(Box<[Static]>);
+
+impl PartialEq for GroupKey {
+    fn eq(&self, other: &Self) -> bool {
+        self.0.len() == other.0.len()
+            && self
+                .0
+                .iter()
+                .zip(&other.0)
+                .all(|(a, b)| is_same_label(a, b))
+    }
+}
+
+impl Eq for GroupKey {}
 
 impl GroupKey {
     /// What is missing before a value reads as the text `nil`; behind the last value nothing is told. `has_own_label`: the function
@@ -69,6 +106,13 @@ impl GroupKey {
 
     pub(crate) fn values(&self) -> &[Static] {
         &self.0
+    }
+
+    /// Applies [`unify_label`] to each value. The keys are equal.
+    pub(crate) fn unify(&mut self, other: &Self) {
+        for (known, other) in self.0.iter_mut().zip(&other.0) {
+            unify_label(known, other);
+        }
     }
 
     /// What sorts keys the same way in every job.
@@ -97,8 +141,11 @@ impl Hash for GroupKey {
     }
 }
 
-/// Agrees with the equality of values. Lists hash by their lengths: labels have none.
+/// Agrees with [`is_same_label`]. Lists hash by their lengths: labels have none.
 pub(crate) fn hash_value(value: &Static, state: &mut impl Hasher) {
+    if let Some(number) = integer_of(value) {
+        return number.hash(state);
+    }
     std::mem::discriminant(value).hash(state);
     match value {
         Static::Nil => {}

@@ -151,6 +151,11 @@ impl MetricsLeaf {
             )
     }
 
+    /// Its results are durations in nanoseconds, as Tempo has them for `trace:duration` and `event:timeSinceStart`.
+    pub(crate) fn is_in_nanoseconds(&self) -> bool {
+        self.is_in_seconds() && !self.takes_span_times() && !self.takes_buckets()
+    }
+
     /// The function takes the duration of a span, or a part of it. All its results are in seconds.
     pub(crate) fn takes_span_times(&self) -> bool {
         use Intrinsic::{CriticalTime, Duration, ParentDuration, SelfTime};

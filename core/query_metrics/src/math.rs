@@ -4,7 +4,7 @@ use foldhash::fast::RandomState;
 use hashbrown::HashMap;
 use vivace_traceql::{MathOp, Static};
 
-use crate::labels::{GroupKey, NAME, value_text};
+use crate::labels::{GroupKey, NAME, unify_label, value_text};
 use crate::second_stage::Row;
 use crate::series::Labels;
 
@@ -66,10 +66,10 @@ pub(crate) fn combine(op: MathOp, left: &[Row], right: &[Row]) -> Vec<Row> {
 
 /// Labels without `__name__`, in their order.
 #[derive(PartialEq, Eq, Hash)]
-struct JoinKey(Vec<std::sync::Arc<str>>, GroupKey);
+pub(crate) struct JoinKey(Vec<std::sync::Arc<str>>, GroupKey);
 
 impl JoinKey {
-    fn of(labels: &Labels) -> Self {
+    pub(crate) fn of(labels: &Labels) -> Self {
         let pairs = || labels.iter().filter(|(name, _)| &**name != NAME);
         let names = pairs().map(|(name, _)| name.clone()).collect();
         let values = pairs().map(|(_, value)| value.clone());
@@ -86,7 +86,7 @@ fn unlabelled(rows: &[Row]) -> Option<&Row> {
 }
 
 /// None: they have no timestamp in common.
-fn pair(op: MathOp, left: &Row, right: &Row) -> Option<Row> {
+pub(crate) fn pair(op: MathOp, left: &Row, right: &Row) -> Option<Row> {
     let values = left.values.iter().zip(&right.values);
     let values = values.map(|(&left, &right)| apply(op, left, right));
     let exemplars = match (has_labels(&left.labels), has_labels(&right.labels)) {
@@ -124,8 +124,10 @@ fn labels(op: MathOp, left: &Labels, right: &Labels) -> Labels {
     let joined = joined.map(|name| (NAME.into(), Static::String(name.into())));
     let mut labels: Labels = joined.into_iter().collect();
     for (name, value) in left.iter().chain(right) {
-        if &**name != NAME && !labels.iter().any(|(known, _)| known == name) {
-            labels.push((name.clone(), value.clone()));
+        match labels.iter_mut().find(|(known, _)| known == name) {
+            _ if &**name == NAME => {}
+            Some((_, known)) => unify_label(known, value),
+            None => labels.push((name.clone(), value.clone())),
         }
     }
     labels

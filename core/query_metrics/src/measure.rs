@@ -115,7 +115,7 @@ pub(crate) struct Values<'c> {
     selected: Vec<u32>,
     /// By span of `selected`, of a field with several columns or a default.
     merged: Vec<(CellKind, u64)>,
-    /// Spans of the last batch on which the attribute stands several times. They were left out: see `read_several`.
+    /// Spans of the last batch on which the attribute stands several times, or is an array. They were left out: see `read_several`.
     pub(crate) several: Vec<u32>,
 }
 
@@ -237,7 +237,13 @@ fn take(
                 (spans[kept], words[kept]) = (span, word);
                 kept += 1;
             }
-            None if kind == CellKind::Several => several.push(span),
+            None if matches!(
+                kind,
+                CellKind::Several | CellKind::IntArray | CellKind::FloatArray
+            ) =>
+            {
+                several.push(span)
+            }
             None => {}
         }
     }

@@ -115,6 +115,11 @@ impl MetricsPlan {
         let mut counted = Vec::new();
         for range in batches(&all.spans) {
             batch.select(&all.spans, range);
+            if self.counted_after > self.request.start {
+                batch
+                    .spans
+                    .retain(|&span| starts.bits_of(span) > self.counted_after);
+            }
             batch.place_in_time(starts, &clock);
             weights.weigh(&mut batch);
             for (row, &span) in batch.spans.iter().enumerate() {

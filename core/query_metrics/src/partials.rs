@@ -158,10 +158,10 @@ impl LeafPartial {
         self.is_cut |= other.is_cut;
         self.groups.is_cut |= other.groups.is_cut;
         let mut numbers = Vec::with_capacity(other.groups.all.len());
-        // Those of a group that is new here are moved.
-        let known = self.groups.all.len();
         for (key, points) in other.groups.all {
             pacer.after(GROUP_WORK + points.points()).await;
+            // Those of a group that is new here are moved.
+            let known = self.groups.all.len();
             let number = self.groups.number_of(key);
             numbers.push(number);
             match self.groups.all.get_mut(number as usize) {
@@ -223,9 +223,20 @@ impl Groups {
 
     /// The number of a group, which is made if there is room for it; else `IGNORED`.
     pub(crate) fn number_of(&mut self, key: GroupKey) -> u32 {
+        self.number_by(key, GroupKey::eq)
+    }
+
+    /// Like `number_of`, with another test for equal keys.
+    pub(crate) fn number_by(
+        &mut self,
+        key: GroupKey,
+        is_equal: impl Fn(&GroupKey, &GroupKey) -> bool,
+    ) -> u32 {
         let hash = self.hasher.hash_one(&key) as u32;
-        let is_it = |known: &(u32, u32)| known.0 == hash && self.all[known.1 as usize].0 == key;
+        let is_it =
+            |known: &(u32, u32)| known.0 == hash && is_equal(&self.all[known.1 as usize].0, &key);
         if let Some(&(_, number)) = self.index.find(spread(hash), is_it) {
+            self.all[number as usize].0.unify(&key);
             return number;
         }
         let number = self.all.len() as u32;

@@ -18,6 +18,7 @@ use crate::sampling::Sampling;
 use crate::second_stage::Stage;
 use crate::series::MetricsRequest;
 use crate::time::{Clock, count_intervals};
+use crate::units::{in_unit_of, nanos_per_unit};
 
 /// Why a query can't run as a metrics query. The request is at fault.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -75,17 +76,30 @@ pub struct MetricsPlan {
     leaves: Vec<MetricsLeaf>,
     pub(crate) root: Node,
     pub(crate) request: MetricsRequest,
+    /// Only spans that start after this count. For `compare`, it may lie within the first interval.
+    pub(crate) counted_after: u64,
     pub(crate) intervals: u32,
     exemplars: u32,
     sampling: Sampling,
     job_bytes: Option<u64>,
 }
 
+/// Returns whether a query is a `compare`. Clients add up its samples, so its range is not widened to whole steps.
+pub fn is_comparison(query: &Query) -> bool {
+    matches!(
+        &query.body,
+        Body::Metrics(MetricsExpr::Query(MetricsQuery {
+            function: MetricsFunction::Compare { .. },
+            ..
+        }))
+    )
+}
+
 impl MetricsPlan {
-    /// `request` is aligned already. Of the query's hints those for operators count only if `allow_unsafe_hints`; the others always.
+    /// `request` is aligned already, except for `compare`. Of the query's hints those for operators count only if `allow_unsafe_hints`; the others always.
     pub fn new(
         query: &Query,
-        request: MetricsRequest,
+        mut request: MetricsRequest,
         allow_unsafe_hints: bool,
     ) -> Result<Self, PlanError> {
         let Body::Metrics(expr) = &query.body else {
@@ -100,9 +114,12 @@ impl MetricsPlan {
         if step == 0 {
             return Err(PlanError::NoStep);
         }
+        if is_comparison(query) && !request.is_instant {
+            request.start -= start % step;
+        }
         let intervals = match request.is_instant {
             true => 1,
-            false => count_intervals(start, end, step),
+            false => count_intervals(request.start, end, step),
         };
         if intervals > MAX_INTERVALS {
             return Err(PlanError::TooManyIntervals { intervals });
@@ -131,6 +148,7 @@ impl MetricsPlan {
             leaves,
             root,
             request,
+            counted_after: start,
             exemplars,
         })
     }
@@ -241,7 +259,7 @@ impl Builder<'_> {
         match expr {
             MetricsExpr::Query(query) => {
                 let leaf = Node::Leaf(self.leaf(query)?);
-                with_stages(leaf, &query.stages)
+                with_stages(leaf, &query.stages, &self.leaves)
             }
             MetricsExpr::Constant(constant) => match constant {
                 Static::Int(number) => Ok(Node::Constant(*number as f64)),
@@ -249,8 +267,12 @@ impl Builder<'_> {
                 _ => Err(PlanError::BadComparison),
             },
             MetricsExpr::Math { op, left, right } => {
-                let left = self.node(left, depth + 1)?;
-                let right = self.node(right, depth + 1)?;
+                let mut left = self.node(left, depth + 1)?;
+                let mut right = self.node(right, depth + 1)?;
+                if matches!(op, MathOp::Add | MathOp::Sub) {
+                    left = in_unit_of(left, &right, &self.leaves);
+                    right = in_unit_of(right, &left, &self.leaves);
+                }
                 if let (Node::Constant(left), Node::Constant(right)) = (&left, &right) {
                     return Ok(Node::Constant(crate::math::apply(*op, *left, *right)));
                 }
@@ -262,7 +284,7 @@ impl Builder<'_> {
             }
             MetricsExpr::Stages { inner, stages } => {
                 let inner = self.node(inner, depth + 1)?;
-                with_stages(inner, stages)
+                with_stages(inner, stages, &self.leaves)
             }
         }
     }
@@ -297,19 +319,26 @@ impl Builder<'_> {
     }
 }
 
-fn with_stages(inner: Node, stages: &[SecondStage]) -> Result<Node, PlanError> {
+fn with_stages(
+    inner: Node,
+    stages: &[SecondStage],
+    leaves: &[MetricsLeaf],
+) -> Result<Node, PlanError> {
     if stages.is_empty() {
         return Ok(inner);
     }
-    let stages = stages.iter().map(stage).collect::<Result<_, _>>()?;
+    let unit = nanos_per_unit(&inner, leaves);
+    let stages = stages
+        .iter()
+        .map(|one| stage(one, unit))
+        .collect::<Result<_, _>>()?;
     Ok(Node::Stages {
         inner: Box::new(inner),
         stages,
     })
 }
 
-fn stage(stage: &SecondStage) -> Result<Stage, PlanError> {
-    const NANOS: f64 = 1e9;
+fn stage(stage: &SecondStage, nanos_per_unit: f64) -> Result<Stage, PlanError> {
     let keep = |count: i64| match usize::try_from(count) {
         Ok(count) if count > 0 => Ok(count),
         _ => Err(PlanError::BadTop),
@@ -324,7 +353,7 @@ fn stage(stage: &SecondStage) -> Result<Stage, PlanError> {
             let limit = match value {
                 Static::Int(number) => *number as f64,
                 Static::Float(number) => *number,
-                Static::Duration(nanos) => *nanos as f64 / NANOS,
+                Static::Duration(nanos) => *nanos as f64 / nanos_per_unit,
                 _ => return Err(PlanError::BadComparison),
             };
             Stage::Filter(*compare, limit)

@@ -65,7 +65,7 @@ impl MetricsPlan {
         let grid = SlotGrid::new(&self.request, self.exemplars());
         let (grain, grains) = grid.map_or((0, 0), |grid| (grid.grain, grid.grains));
         [
-            start.max(starts.start().saturating_sub(1)),
+            self.counted_after.max(starts.start().saturating_sub(1)),
             end.min(*starts.end()),
             step,
             phase,
@@ -76,6 +76,16 @@ impl MetricsPlan {
 
     /// Returns the plan that reads the wire form of a job over another range. None: no plan has that range.
     pub fn with_range(&self, start: u64, end: u64) -> Option<Self> {
+        let is_aligned_here = !self.request.is_instant
+            && self
+                .leaves()
+                .iter()
+                .any(|leaf| leaf.compare_filter().is_some());
+        let start = if is_aligned_here {
+            start - start % self.request.step
+        } else {
+            start
+        };
         let intervals = if self.request.is_instant {
             1
         } else {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use vivace_config::blocks::query_frontend::Quantiles;
 use vivace_config::types::PromDuration;
 use vivace_protocol::internal::MetricsQuestion;
-use vivace_query_metrics::{MetricsRequest, align_range, default_step};
+use vivace_query_metrics::{MetricsRequest, align_range, default_step, is_comparison};
 use vivace_traceql::{Exemplars, Hint, Query, Static, parse, validate};
 
 use super::moment::SECOND;
@@ -142,12 +142,15 @@ pub fn plan_metrics(
     bounds: Bounds,
 ) -> Result<MetricsCall, BadMetrics> {
     let (start, end) = range(raw.time, bounds)?;
-    let request = if raw.instant {
+    let mut request = if raw.instant {
         instant(start, end, bounds)
     } else {
         over_time(raw, start, end, config, bounds)?
     };
     let query = checked(&raw.query, config.max_query_bytes)?;
+    if is_comparison(&query) {
+        (request.start, request.end) = (start, bounds.with_this_second(end).min(bounds.newest()));
+    }
     let max_series = match (raw.max_series, config.max_series) {
         (0, most) | (most, 0) => most,
         (asked, most) => asked.min(most),
@@ -192,8 +195,9 @@ fn range(asked: Asked, bounds: Bounds) -> Result<(u64, u64), BadParameter> {
     }
     if bounds.is_too_long(start, end) {
         return Err(bad(format!(
-            "metrics query time range exceeds the maximum allowed duration of {}",
-            duration(bounds.max_range)
+            "metrics query time range exceeds the maximum allowed duration of {}; the limit is set by {}",
+            duration(bounds.max_range),
+            bounds.max_range_key
         )));
     }
     Ok((start, asked.end.unwrap_or(bounds.latest())))

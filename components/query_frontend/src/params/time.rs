@@ -17,6 +17,8 @@ pub struct Bounds {
     pub cutoff: i64,
     /// Longest range in nanoseconds; 0: any.
     pub max_range: u64,
+    /// The setting that `max_range` comes from, as errors name it.
+    pub max_range_key: &'static str,
 }
 
 impl Bounds {
@@ -187,10 +189,11 @@ pub(super) fn complete(asked: Asked, bounds: Bounds) -> Result<Window, BadParame
 
 fn too_long(start: u64, end: u64, bounds: Bounds) -> BadParameter {
     BadParameter(format!(
-        "range specified by start and end exceeds {}. received start={} end={}",
+        "range specified by start and end exceeds {}. received start={} end={}; the limit is set by {}",
         duration(bounds.max_range),
         start / SECOND,
-        end / SECOND
+        end / SECOND,
+        bounds.max_range_key
     ))
 }
 

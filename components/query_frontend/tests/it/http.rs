@@ -85,7 +85,7 @@ fn tenants_are_searched_together() {
         assert_eq!(answer.status, 400);
         assert_eq!(
             answer.text(),
-            "range specified by start and end exceeds 50s. received start=100 end=200"
+            "range specified by start and end exceeds 50s. received start=100 end=200; the limit is set by the tenant's override read.max_search_duration"
         );
     });
 }

@@ -168,6 +168,10 @@ impl<'c> Evaluation<'c> {
                 });
                 all.len() - 1
             });
+            // `1` and `1.0` are one group, which shows the integer.
+            if matches!(value, Val::Int(_)) {
+                all[number].value = value;
+            }
             all[number].spans += 1;
             of_span.push(number);
         }

@@ -394,7 +394,12 @@ impl<'a> Run<'a> {
         for &span in &set.spans {
             let value = self.read(expr, span)?;
             match groups.iter_mut().find(|(known, _)| same(known, &value)) {
-                Some((_, group)) => group.spans.push(span),
+                Some((_, group)) => {
+                    group.spans.push(span);
+                    if matches!(value, V::Int(_)) {
+                        group.attributes.last_mut().unwrap().1 = value.to_static();
+                    }
+                }
                 None => {
                     let mut attributes = set.attributes.clone();
                     attributes.push((format!("by({expr})").into(), value.to_static()));

@@ -226,9 +226,18 @@ pub fn arithmetic(op: Arithmetic, left: &V, right: &V) -> Result<V, Fails> {
     }))
 }
 
-/// By type and value.
+/// By type and value, but integers and doubles by value alone.
 pub fn same(left: &V, right: &V) -> bool {
     left.to_static() == right.to_static()
+        || match (left, right) {
+            (V::Int(_) | V::Float(_), V::Int(_) | V::Float(_)) => {
+                matches!(compare(Compare::Equal, left, right), Ok(Some(true)))
+            }
+            (V::Array(left) | V::Several(left), V::Array(right) | V::Several(right)) => {
+                left.len() == right.len() && left.iter().zip(right).all(|(a, b)| same(a, b))
+            }
+            _ => false,
+        }
 }
 
 /// For `min` and `max`: numbers, texts, booleans, the rest.

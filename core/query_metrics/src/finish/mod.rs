@@ -17,6 +17,7 @@ use crate::limits::{MAX_SAMPLES, MAX_SERIES};
 use crate::math;
 use crate::partials::{LeafPartial, Partials};
 use crate::plan::{MetricsPlan, Node};
+use crate::quantile_join::{self, Dimensions};
 use crate::second_stage::{self, Row, RowExemplar};
 use crate::series::{Exemplar, Labels, MetricsRequest, Sample, Series};
 
@@ -108,6 +109,11 @@ impl MetricsPlan {
         Some(kept.min()?.saturating_mul(self.intervals.into()))
     }
 
+    /// Returns the most series that an operand or a result may have.
+    fn max_rows(&self) -> usize {
+        (MAX_SAMPLES / (self.intervals as usize).max(1)).clamp(1, MAX_SERIES as usize)
+    }
+
     fn rows(&self, node: &Node, partials: &Partials, cut: &mut Cut) -> Vec<Row> {
         match node {
             Node::Leaf(number) => {
@@ -134,9 +140,15 @@ impl MetricsPlan {
                     rows
                 }
                 (left, right) => {
-                    let left = self.rows(left, partials, cut);
-                    let right = self.rows(right, partials, cut);
-                    math::combine(*op, &left, &right)
+                    let sides = [left, right].map(|side| Dimensions::of(side, self.leaves()));
+                    let rows = [left, right].map(|side| self.rows(side, partials, cut));
+                    if !sides[0].ignores_quantile(&sides[1]) {
+                        return math::combine(*op, &rows[0], &rows[1]);
+                    }
+                    let mut rows = quantile_join::combine(*op, rows, &sides, self.max_rows() + 1);
+                    cut.0 |= rows.len() > self.max_rows();
+                    rows.truncate(self.max_rows());
+                    rows
                 }
             },
             Node::Stages { inner, stages } => {
@@ -209,7 +221,6 @@ struct Table<'a> {
 impl<'a> Table<'a> {
     fn new(plan: &'a MetricsPlan, leaf: &'a MetricsLeaf, part: &'a LeafPartial) -> Self {
         let by_bucket = matches!(leaf.function(), MetricsFunction::HistogramOverTime(_));
-        let max = MAX_SAMPLES / (plan.intervals as usize).max(1);
         let mut chosen: HashMap<_, Vec<_>, _> = HashMap::default();
         for one in part.exemplars.chosen() {
             let bucket = if by_bucket { one.bucket } else { 0 };
@@ -221,7 +232,7 @@ impl<'a> Table<'a> {
             part,
             chosen,
             rows: Vec::new(),
-            max: max.clamp(1, MAX_SERIES as usize),
+            max: plan.max_rows(),
             is_full: false,
         }
     }

@@ -79,7 +79,8 @@ impl ArchivedLeafForm {
             let values = key.iter().map(ArchivedValueForm::read);
             let values = values.collect::<Result<Vec<Static>, _>>()?;
             let key = GroupKey::new(values.into_iter(), leaf.has_own_label());
-            if groups.number_of(key) != number {
+            // Release 0.3 sends `1` and `1.0` apart. The merge joins them.
+            if groups.number_by(key, |a, b| a.values() == b.values()) != number {
                 return Err(Damage("duplicate group or too many groups"));
             }
             if let Some((_, points)) = groups.all.get_mut(number as usize) {
@@ -99,7 +100,7 @@ impl ArchivedLeafForm {
                 return Err(Damage("duplicate attribute or too many attributes"));
             }
             for (of_value, value) in (0..).zip(form.values.iter()) {
-                if comparison.value(number, value.0.read()?) != of_value {
+                if comparison.value_by(number, value.0.read()?, Static::eq) != of_value {
                     return Err(Damage("duplicate value"));
                 }
             }

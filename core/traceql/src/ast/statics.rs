@@ -70,6 +70,13 @@ impl PartialEq for Static {
 impl Eq for Static {}
 
 impl Static {
+    /// Returns the integer that is equal to a double, if there is one.
+    #[inline]
+    pub fn whole_number(number: f64) -> Option<i64> {
+        let whole = number as i64;
+        (whole as f64 == number && whole != i64::MAX).then_some(whole)
+    }
+
     /// An array of scalars; of one type where that is so.
     pub fn array(elements: Vec<Self>) -> Self {
         fn all<T>(elements: &[Static], value: impl Fn(&Static) -> Option<T>) -> Option<Vec<T>> {

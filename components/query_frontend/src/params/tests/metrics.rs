@@ -87,7 +87,7 @@ fn refused_metrics_queries_have_the_texts_of_the_specification() {
         ),
         (
             range(NOW - 200_000, NOW - 100),
-            "metrics query time range exceeds the maximum allowed duration of 24h0m0s".into(),
+            "metrics query time range exceeds the maximum allowed duration of 24h0m0s; the limit is set by KEY".into(),
         ),
         (
             range(NOW - 100, NOW - 100),

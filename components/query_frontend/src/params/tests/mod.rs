@@ -24,6 +24,7 @@ fn bounds() -> Bounds {
         default_range: mins(15).as_nanos() as u64,
         cutoff: secs(30).as_nanos(),
         max_range: hours(168).as_nanos() as u64,
+        max_range_key: "KEY",
     }
 }
 

@@ -9,7 +9,7 @@ use super::*;
 fn refused_searches_have_the_texts_of_the_specification() {
     let range = format!("start={}&end={}", NOW - 1_000_000, NOW - 1000);
     let too_long = format!(
-        "range specified by start and end exceeds 168h0m0s. received start={} end={}",
+        "range specified by start and end exceeds 168h0m0s. received start={} end={}; the limit is set by KEY",
         NOW - 1_000_000,
         NOW - 1000
     );

@@ -141,7 +141,7 @@ fn refused() -> Vec<Case> {
             RANGE,
             &[("q", "{} | rate()"), ("since", "25h")],
             400,
-            "exceeds the maximum allowed duration of 24h0m0s",
+            "exceeds the maximum allowed duration of 24h0m0s; the limit is set by query_frontend.metrics.max_duration",
         ),
         case(
             RANGE,

@@ -1,6 +1,7 @@
 //! What the specification says of single queries.
 
 mod exemplars;
+mod numbers;
 
 use vivace_pause::{block_on, never};
 use vivace_query_metrics::{MetricsPlan, MetricsRequest, Outcome, PlanError, Sampling};

@@ -205,7 +205,10 @@ pub fn run(
         }
         let state = STATES.iter().find(|(state, _)| *state == row.trace_state);
         let part = Part {
-            value: asked.map_or(Static::Nil, |field| value(row, field, longest(row.trace))),
+            value: match asked.map_or(Static::Nil, |field| value(row, field, longest(row.trace))) {
+                Static::IntArray(list) if list.len() == 1 => Static::Int(list[0]),
+                other => other,
+            },
             weight: if extrapolates { state.unwrap().1 } else { 1.0 },
         };
         let is_extreme = matches!(
