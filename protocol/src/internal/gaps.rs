@@ -16,6 +16,8 @@ pub enum Gap {
     LiveData,
     /// The live data of one partition, or some of it.
     Partition(u32),
+    /// The blocks that metrics and causes leave out for their replication factor. Nothing has failed.
+    ReplicatedBlocks,
     /// A block, or some of it.
     Block(Uuid),
 }
@@ -76,6 +78,7 @@ impl fmt::Display for Gap {
             Self::Expired => write!(f, "unsampled spans of the whole time range"),
             Self::LiveData => write!(f, "recent spans of all partitions"),
             Self::Partition(partition) => write!(f, "recent spans of partition {partition}"),
+            Self::ReplicatedBlocks => write!(f, "the replicated blocks of Tempo 2"),
             Self::Block(block) => write!(f, "block {block}"),
         }
     }

@@ -1,6 +1,7 @@
-//! Compaction: jobs as a scheduler would choose them, one after the other, until there is none.
+//! Compaction: jobs as a scheduler would choose them, one after the other, until there is none. Then the vParquet3 blocks that
+//! are left, which only lookups by ID can read, are rewritten one by one.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,8 +11,7 @@ use vivace_backend_scheduler::limits::PATIENCE;
 use vivace_backend_scheduler::selection::{
     CompactionCandidate, CompactionRules, SkipReason, select,
 };
-use vivace_block::BlockMeta;
-use vivace_protocol::backend_work::{Assigned, Outcome, Work};
+use vivace_block::{BlockMeta, Format};
 use vivace_shards::BoxError;
 
 use super::Runner;
@@ -25,6 +25,8 @@ impl Runner {
             return Ok(format!("{tenant}: compaction_disabled is set, skipping\n"));
         }
         let (mut taken, mut done, mut failed) = (HashMap::new(), 0, 0);
+        // Each is tried once by itself, also after a merge with others has failed.
+        let mut rewritten: Vec<Uuid> = Vec::new();
         let before = self.worker.context.blocklist.for_queries(tenant).live.len();
         loop {
             let now = now();
@@ -37,7 +39,20 @@ impl Runner {
                 ..CompactionRules::new(settings, limits, PATIENCE, now)
             };
             let live = self.worker.context.blocklist.for_queries(tenant).live;
-            let jobs = select(&live, &taken, &rules).jobs;
+            let mut jobs = select(&live, &taken, &rules).jobs;
+            if jobs.is_empty() || dry_run {
+                let merged = jobs.iter().flat_map(|job| &job.inputs);
+                let skipped: HashSet<Uuid> = merged.chain(&rewritten).copied().collect();
+                let old = live.iter().filter(|meta| {
+                    matches!(meta.known_format(), Ok(Format::VParquet3))
+                        && !skipped.contains(&meta.block_id)
+                });
+                jobs.extend(old.map(|meta| CompactionCandidate {
+                    inputs: vec![meta.block_id],
+                    is_mixed: false,
+                    is_wide: false,
+                }));
+            }
             if dry_run {
                 return Ok(plan(tenant, &live, &jobs));
             }
@@ -45,11 +60,17 @@ impl Runner {
                 break;
             }
             for job in jobs {
-                let (blocks, size) = (job.inputs.len(), size(&live, &job));
-                let what = format!("{tenant}: merging {blocks} blocks, {}", bytes(size));
+                let size = bytes(size(&live, &job));
+                let what = match job.inputs[..] {
+                    [block] => format!("{tenant}: rewriting vParquet3 block {block}, {size}"),
+                    _ => format!("{tenant}: merging {} blocks, {size}", job.inputs.len()),
+                };
                 say(&what);
-                match self.merge(tenant, &job.inputs).await {
-                    Ok(()) => done += 1,
+                if let [block] = job.inputs[..] {
+                    rewritten.push(block);
+                }
+                match Box::pin(self.worker.compact(tenant, &job.inputs)).await {
+                    Ok(_) => done += 1,
                     Err(error) => {
                         failed += 1;
                         say(&format!(
@@ -72,20 +93,6 @@ impl Runner {
                 count(failed, "compaction")
             )
             .into()),
-        }
-    }
-
-    async fn merge(&self, tenant: &str, inputs: &[Uuid]) -> Result<(), BoxError> {
-        let job = Assigned {
-            id: String::new(),
-            tenant: tenant.to_owned(),
-            work: Work::Compaction {
-                inputs: inputs.to_vec(),
-            },
-        };
-        match self.worker.carry_out(&job).await? {
-            Outcome::Failed { why, .. } => Err(why.into()),
-            _ => Ok(()),
         }
     }
 }

@@ -86,6 +86,61 @@ fn compaction_leaves_each_trace_once() {
     });
 }
 
+#[test]
+fn a_lone_block_of_version_3_is_rewritten_and_can_then_be_searched() {
+    // The file of the block reader's test `everything_that_version_3_keeps`.
+    const DATA: &[u8] = include_bytes!("version3.parquet");
+    simulate(|| async {
+        let store = sim::durable(SimStore::new).ok_or("not simulated")?;
+        let id = uuid::Uuid::from_u128(3);
+        let meta = serde_json::json!({"format": "vParquet3", "blockID": id, "tenantID": SINGLE_TENANT, "size": DATA.len(),
+            "startTime": "1970-01-01T00:00:00Z", "endTime": "1970-01-01T00:01:00Z", "totalObjects": 2, "totalRecords": 1,
+            "bloomShards": 1, "dedicatedColumns": [{"s": "resource", "n": "ip"}, {"n": "instance"}]});
+        let key = |object| keys::block_object(SINGLE_TENANT, id, object);
+        store.insert(&key(BlockObject::Data), DATA.to_vec());
+        store.insert(&key(BlockObject::Meta), meta.to_string());
+        let search = async || {
+            let (context, querier) = context_and_querier("")?;
+            let worker = crate::worker::Worker::new(Default::default(), context, querier, None);
+            let query = r#"{ span.instance = "i-1" && event:name = "e1" && link.l } > { resource.ip = "10.0.0.1" }"#;
+            worker
+                .traces_matching(&live(&store).remove(0).into(), query, None)
+                .await
+        };
+        assert!(
+            search()
+                .await
+                .unwrap_err()
+                .to_string()
+                .contains("vivace backend compact")
+        );
+        assert!(
+            command(OfflineWork::Compact, true, "")
+                .await?
+                .contains(&id.to_string())
+        );
+        command(OfflineWork::Compact, false, "").await?;
+        let [meta] = &live(&store)[..] else {
+            panic!("not one block")
+        };
+        assert_eq!(
+            (
+                &*meta.format,
+                meta.replication_factor,
+                meta.expires_by_default()
+            ),
+            ("vParquet4", 0, false)
+        );
+        assert_eq!(search().await?.len(), 1);
+        assert!(
+            command(OfflineWork::Compact, false, "")
+                .await?
+                .contains("0 compactions")
+        );
+        Ok(())
+    });
+}
+
 /// The sidecar objects of a block, by file name.
 fn sidecar(store: &SimStore, meta: &BlockMeta) -> BTreeMap<String, Bytes> {
     let folder = keys::block_folder(SINGLE_TENANT, meta.block_id);

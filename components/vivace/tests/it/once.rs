@@ -236,6 +236,18 @@ fn blocks_of_replicated_ingesters() -> Result {
         server.wait_ready()?;
         let from = 1_795_334_400 * SECOND;
         found.push(counts(&server, from, from + 3600 * SECOND)?);
+        for (start, has_blocks) in [(from / SECOND, true), (from / SECOND - 86_400, false)] {
+            for path in ["causes?baseline=auto", "metrics/query?q=%7B%7D%7Crate()"] {
+                let text = server
+                    .get(&format!("/api/{path}&start={start}&end={}", start + 3600))?
+                    .text();
+                assert_eq!(
+                    text.contains("replication factor"),
+                    is_replicated && has_blocks,
+                    "{text}"
+                );
+            }
+        }
     }
     let [(_, shown), (counted, shown_of_replicated)] = found[..] else {
         return Err("two servers have answered".into());

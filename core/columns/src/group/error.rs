@@ -11,7 +11,9 @@ pub enum LoadError {
     #[error(transparent)]
     Read(#[from] ReadError),
     /// Trace by id still works for such a block.
-    #[error("{file}: search in vParquet3 is not supported")]
+    #[error(
+        "{file}: search in vParquet3 is not supported; rewrite such blocks with `vivace backend compact`"
+    )]
     Version3 { file: Arc<str> },
     /// The block has no such rows: a mistake of the caller, or a block that was opened again and is another one.
     #[error(

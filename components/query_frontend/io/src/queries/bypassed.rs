@@ -16,6 +16,7 @@ use vivace_query_frontend::{RequiredCoverage, TraceSourceError};
 
 use super::search::traces;
 use super::source::Inner;
+use super::view::ReplicatedBlocks;
 use crate::samplers::{FromSamplers, RecentRange, Samplers};
 
 /// Stored traces that samplers are asked for, at each point in time.
@@ -64,7 +65,12 @@ impl Inner {
         caller: &Caller,
         window: RangeInclusive<u64>,
     ) -> Result<Vec<TraceId>, TraceSourceError> {
-        let query_view = self.view(caller, &window, |_| true, RequiredCoverage::LiveData);
+        let query_view = self.view(
+            caller,
+            &window,
+            ReplicatedBlocks::Read,
+            RequiredCoverage::LiveData,
+        );
         let query_view = query_view.await?;
         let question = SearchQuestion {
             query: "{}".into(),

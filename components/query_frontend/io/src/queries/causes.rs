@@ -9,7 +9,8 @@ use vivace_query_frontend::{FrontendJobs, TraceSourceError};
 use vivace_shards::time::unix_nanos;
 
 use super::jobs::no_jobs;
-use super::source::{Inner, is_written_once};
+use super::source::Inner;
+use super::view::ReplicatedBlocks;
 
 /// A trace is judged by its start, so blocks this far outside the range are read for its other spans.
 const TRACE_REACH: u64 = Duration::from_secs(300).as_nanos() as u64;
@@ -37,7 +38,12 @@ impl Inner {
             return Ok(no_jobs());
         }
         let read = start.saturating_sub(TRACE_REACH)..=end.saturating_add(TRACE_REACH);
-        let query_view = self.view(caller, &read, is_written_once, self.metrics.need(end));
+        let query_view = self.view(
+            caller,
+            &read,
+            ReplicatedBlocks::Skip,
+            self.metrics.need(end),
+        );
         let query_view = query_view.await?;
         self.jobs(job, query_view, self.metrics.target_bytes, summary)
             .await

@@ -16,6 +16,7 @@ use vivace_query_frontend::{RequiredCoverage, TraceSourceError};
 
 use super::search::traces;
 use super::source::ShardQueries;
+use super::view::ReplicatedBlocks;
 use crate::cluster::LiveStores;
 
 /// Traces that one redaction removes: every query has to know them until it is done.
@@ -67,7 +68,12 @@ impl ShardQueries {
         let question = search_question("{}", window.clone());
         let job = inner.job(caller, Question::Search(question));
         let query_view = inner
-            .view(caller, &window, |_| true, RequiredCoverage::Everything)
+            .view(
+                caller,
+                &window,
+                ReplicatedBlocks::Read,
+                RequiredCoverage::Everything,
+            )
             .await?;
         let mut all = TraceSet::default();
         for some in ids.chunks(IDS_AT_ONCE) {
@@ -169,7 +175,12 @@ impl ShardQueries {
         all.extend(self.in_samplers(caller, &question).await?);
         let job = inner.job(caller, Question::Search(question));
         let query_view = inner
-            .view(caller, &window, |_| true, RequiredCoverage::Everything)
+            .view(
+                caller,
+                &window,
+                ReplicatedBlocks::Read,
+                RequiredCoverage::Everything,
+            )
             .await?;
         let target = inner.search.target_bytes;
         let mut stage = inner.jobs(job, query_view, target, traces).await?.stage;

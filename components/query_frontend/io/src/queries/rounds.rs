@@ -1,6 +1,7 @@
 //! `exact.rs` for a view whose IDs do not fit into memory. Workers find the split traces, each in a range of IDs, and stop when there are
 //! as many as the query may hold. That is a round: the blocks are evaluated within its ranges, each job with the split traces of its own
 //! block. Most views take one round.
+//! Rounds also serve views whose results are cached, since the key of such a job does not change with other blocks.
 //!
 //! Traces with live spans wait for the last round, so that live data is evaluated once. Redacted traces are treated like them.
 

@@ -17,6 +17,7 @@ use vivace_query_frontend::{FrontendJobs, SearchSpec, TraceSourceError};
 use super::jobs::{failed, no_jobs, taken};
 use super::source::Inner;
 use super::view::QueryView;
+use super::view::ReplicatedBlocks;
 
 /// The results of traces that were evaluated again. None: the trace does not match.
 type Completed = HashMap<TraceId, Option<TraceResult>>;
@@ -93,7 +94,8 @@ impl Inner {
     ) -> Result<Rc<QueryView>, TraceSourceError> {
         let window = &spec.question.window;
         let need = self.search.need(*window.end());
-        self.view(caller, window, |_| true, need).await
+        self.view(caller, window, ReplicatedBlocks::Read, need)
+            .await
     }
 
     /// See `QuerySource::complete`.

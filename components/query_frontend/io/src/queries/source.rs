@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
-use vivace_block::BlockMeta;
 use vivace_boxed::boxed;
 use vivace_cache::{Caches, Role};
 use vivace_causes::Summary;
@@ -32,6 +31,7 @@ use vivace_traceql::Query;
 
 use super::jobs::no_jobs;
 use super::limits::WholeTraceLimits;
+use super::view::ReplicatedBlocks;
 use super::workers::Workers;
 use crate::live::LivePart;
 use crate::timeout::JobTimeout;
@@ -256,7 +256,7 @@ impl Inner {
         }
         let need = self.metrics.need(end);
         let query_view = self
-            .view(caller, &(start..=end), is_written_once, need)
+            .view(caller, &(start..=end), ReplicatedBlocks::Skip, need)
             .await?;
         let hinted = plan.metrics().and_then(MetricsPlan::job_bytes);
         let target = hinted.unwrap_or(self.metrics.target_bytes);
@@ -280,15 +280,12 @@ impl Inner {
             return Ok(self.unsampled_jobs(samplers, job, &window, tags).await);
         }
         let need = self.search.need(*window.end());
-        let query_view = self.view(caller, &window, |_| true, need).await?;
+        let query_view = self
+            .view(caller, &window, ReplicatedBlocks::Read, need)
+            .await?;
         self.jobs(job, query_view, self.search.target_bytes, tags)
             .await
     }
-}
-
-/// Each span of other blocks was written by three ingesters of Tempo 2, into blocks of their own.
-pub(super) fn is_written_once(meta: &BlockMeta) -> bool {
-    meta.replication_factor == 1
 }
 
 impl QuerySource for ShardQueries {

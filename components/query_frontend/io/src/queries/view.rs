@@ -79,15 +79,23 @@ impl QueryView {
     }
 }
 
+/// What a query does with the blocks of Tempo 2's ingesters, three of which may each have written the same span.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum ReplicatedBlocks {
+    Read,
+    /// The query counts spans. It leaves these blocks out, and is partial.
+    Skip,
+}
+
 impl Inner {
     /// Where every span of the tenant is at this moment: in the blocks of one list, or in live data from the commits of that list on. Live data
     /// that has been let go is in blocks of a newer list: all begins anew. Blocks that don't overlap the window (Unix nanoseconds)
-    /// or are not `wanted` are left out.
+    /// are left out.
     pub(super) async fn view(
         &self,
         caller: &Caller,
         window: &RangeInclusive<u64>,
-        wanted: fn(&BlockMeta) -> bool,
+        replicated: ReplicatedBlocks,
         need: RequiredCoverage,
     ) -> Result<Rc<QueryView>, TraceSourceError> {
         let tenant = &caller.tenant;
@@ -109,11 +117,23 @@ impl Inner {
         let blocks = self
             .querier
             .without_replaced(tenant, blocks, start, end, &mut gaps);
-        let mut blocks = blocks.await.map_err(|error| block_error(&error))?;
+        let blocks = blocks.await.map_err(|error| block_error(&error))?;
+        let mut stored = TenantView::new(Arc::clone(tenant), Vec::new(), blocks, start, end);
+        let is_written_once = |meta: &&Arc<BlockMeta>| meta.replication_factor == 1;
+        if replicated == ReplicatedBlocks::Skip
+            && !stored.blocks.iter().all(|meta| is_written_once(&meta))
+        {
+            stored.blocks = stored
+                .blocks
+                .iter()
+                .filter(is_written_once)
+                .cloned()
+                .collect();
+            gaps.add(Gap::ReplicatedBlocks, "their replication factor is not 1, so a span could count up to three times; metrics and causes leave them out, searches and lookups by ID do not");
+        }
         coverage.lacks(&gaps)?;
-        blocks.retain(|meta| wanted(meta));
         Ok(Rc::new(QueryView {
-            stored: TenantView::new(Arc::clone(tenant), Vec::new(), blocks, start, end),
+            stored,
             live,
 
             coverage,
