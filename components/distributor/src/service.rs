@@ -487,6 +487,7 @@ impl DistributorService {
             tracing::warn!(
                 tenant = %known.name,
                 truncated = cut.join(","),
+                keys = scanned.truncated_keys.join(","),
                 suppressed,
                 "attributes were truncated to their size limit; to keep more, raise max_attribute_bytes or the tenant's other attribute limits"
             );

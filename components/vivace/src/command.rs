@@ -219,7 +219,7 @@ fn verify(loaded: Loaded, expand_env: bool) -> ExitCode {
             is_usable = false;
         }
     }
-    for note in &notes {
+    for note in notes.iter().chain(&loaded.receivers_note) {
         complain(&format!("note: {note}"));
     }
     for warning in &warnings {

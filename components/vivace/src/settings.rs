@@ -190,9 +190,9 @@ pub fn http_receiver(receiver: &HttpReceiver) -> Result<OtlpHttp, HeaderError> {
     let algorithms = &receiver.compression_algorithms;
     let encodings = algorithms.iter().filter_map(|name| Encoding::parse(name));
     let cors = receiver.cors.as_ref().map(|cors| distributor::Cors {
-        origins: cors.allowed_origins.clone(),
-        headers: cors.allowed_headers.clone(),
-        exposed: cors.exposed_headers.clone(),
+        origins: cors.allowed_origins.to_vec(),
+        headers: cors.allowed_headers.to_vec(),
+        exposed: cors.exposed_headers.to_vec(),
         max_age: cors.max_age,
     });
     let read_timeout = span(receiver.read_timeout);

@@ -184,6 +184,8 @@ impl<'a> Reader<'a> {
             3 => Source::PeerService,
             4 => Source::ServerAddress,
             5 => Source::NetPeerName,
+            6 => Source::ServicePeerName,
+            7 => Source::ServerServiceName,
             _ => Source::Name,
         };
         Ok(Arc::new(Operation {

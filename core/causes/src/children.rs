@@ -21,6 +21,8 @@ pub(crate) struct Node {
     pub backoff: u64,
     /// If it has children that outlive it by far: its time in which no other child runs.
     pub foreground: Option<u64>,
+    /// A sibling reports the same database query.
+    pub is_duplicate: bool,
 }
 
 impl Node {

@@ -5,7 +5,6 @@ use std::fmt::Write as _;
 use vivace_traceql::Static;
 
 use crate::evidence::Evidence;
-use crate::record::THROTTLING_CODES;
 use crate::report::{Concentration, FindingType};
 use crate::summary::{FOREGROUND, Operation, THROTTLED};
 
@@ -98,8 +97,7 @@ pub(crate) fn query(evidence: &Evidence<'_>) -> String {
             format!("{{ {own} && duration >= {from} }}")
         }
         (FindingType::Errors, _) if evidence.is(THROTTLED) => {
-            let codes = THROTTLING_CODES.map(|(key, code)| format!("span.{key} = {code}"));
-            format!("{{ {own} && ({}) }}", codes.join(" || "))
+            format!("{{ {own} && ({}) }}", vivace_semconv::overload_condition())
         }
         (FindingType::SelfTime, _) => format!("{{ {own} && span:selfTime >= {from} }}"),
         (FindingType::CallGap, _) => format!(

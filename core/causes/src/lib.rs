@@ -4,6 +4,7 @@ mod beside;
 mod breakdown;
 mod change;
 mod children;
+mod database;
 mod describe;
 mod evidence;
 pub mod limits;
@@ -19,9 +20,7 @@ mod wire;
 
 pub use change::{Change, Deploy, find_change};
 pub use describe::service_name;
-pub use record::{
-    Name, PLACE_ATTRIBUTES, Parent, Place, Recorder, Span, THROTTLING_CODES, is_in_sample,
-};
+pub use record::{Name, PLACE_ATTRIBUTES, Parent, Place, Recorder, Span, is_in_sample};
 pub use report::{
     Cause, Concentration, CriticalTime, Finding, FindingType, Report, Status, rank, rank_at_guess,
 };

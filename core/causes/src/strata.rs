@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::database::ServicesWithRequests;
+use crate::limits::MIN_TRACES;
 use crate::summary::{Group, Link, Shape, Stratum, Summary, Table};
 use crate::sums::{Calls, Requests, Sum, Timing, UNIT, Weights, ratio};
 
@@ -58,7 +60,17 @@ fn rows<'s, K, V>(
 
 impl<'s> Compared<'s> {
     pub fn new(summaries: [&'s Summary; 2]) -> Self {
-        let all = Table::pair(summaries.map(|summary| &summary.requests));
+        let mut all = Table::pair(summaries.map(|summary| &summary.requests));
+        let services = summaries.map(|summary| {
+            let timings = summary.timings.iter();
+            ServicesWithRequests::new(
+                timings.map(|((group, stratum), timing)| {
+                    (&group.operation, &stratum.root, timing.weights.traces)
+                }),
+                MIN_TRACES,
+            )
+        });
+        all.retain(|stratum, _| services.iter().any(|side| side.compares(&stratum.root)));
         let in_baseline = |stratum: &Stratum| {
             let requests = all.get(stratum).and_then(|sides| sides[0]);
             requests.map_or(0, |requests| requests.weights.sum)

@@ -9,11 +9,7 @@ use crate::limits::TABLE_ROWS;
 use crate::sums::{Calls, Requests, Sum, Timing, Totals};
 use crate::timeline::Timeline;
 
-pub(crate) const INTERNAL: u8 = 1;
-pub(crate) const SERVER: u8 = 2;
-pub(crate) const CLIENT: u8 = 3;
-pub(crate) const PRODUCER: u8 = 4;
-pub(crate) const CONSUMER: u8 = 5;
+pub(crate) use vivace_semconv::kind::{CLIENT, CONSUMER, INTERNAL, PRODUCER, SERVER};
 
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Archive, Serialize, Deserialize,

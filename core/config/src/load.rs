@@ -35,6 +35,8 @@ pub struct Loaded {
     pub warnings: Vec<Warning>,
     /// Keys that rightly do nothing, which is worth a word when a configuration is checked.
     pub notes: Vec<Warning>,
+    /// Names the default receivers that an overlay has turned off. That may be meant, so it is no warning.
+    pub receivers_note: Option<Warning>,
     /// Whether somebody has set `backend_worker.compaction.block_retention`, to whatever value.
     pub has_retention: bool,
     /// The same for `live_store.max_block_bytes`.
@@ -89,7 +91,7 @@ impl Given<'_> {
 
     /// Whether a key was set, to whatever value.
     pub fn has(&self, path: &str) -> bool {
-        self.by_flag(path) || find(self.root, path).is_some_and(|(_, rest)| rest.is_empty())
+        self.by_flag(path) || has_key(self.root, path)
     }
 
     /// The place of a key in the file, or of the nearest one above it; none if a flag sets it.
@@ -114,6 +116,10 @@ impl Given<'_> {
             _ => path.to_string(),
         }
     }
+}
+
+fn has_key(root: &Node, path: &str) -> bool {
+    find(root, path).is_some_and(|(_, rest)| rest.is_empty())
 }
 
 /// Follows a path as far as it goes: the place of the last key, and what is left of the path.
@@ -152,13 +158,21 @@ pub fn load_with_overlays(
     });
     let parsed = parse_text(source, invocation.expand_env && file.is_some(), env)?;
     let mut files = read(invocation, source, parsed, None)?;
-    let (first_wal_path, mut has_log_path) =
-        (files.config.storage.trace.wal.path.clone(), file.is_some());
+    let first_wal_path = files.config.storage.trace.wal.path.clone();
+    let built_in = file.is_none().then(|| files.root.clone());
+    let (mut overlaid, mut receivers_note) = (Vec::new(), None);
     for overlay in overlays {
         source = *overlay;
         let parsed = parse_text(source, invocation.expand_env, env)?;
-        has_log_path |= find(&parsed.root, LOG_PATH).is_some_and(|(_, rest)| rest.is_empty());
+        overlaid.push(parsed.root.clone());
+        let had_default_receivers = files.config.distributor.receivers.0.is_empty();
         files = read(invocation, source, parsed, Some(files))?;
+        if had_default_receivers {
+            receivers_note = crate::overlay::disabled_receivers(
+                source.name,
+                &files.config.distributor.receivers,
+            );
+        }
     }
     let Files {
         root,
@@ -177,7 +191,12 @@ pub fn load_with_overlays(
         let list = fatal.into_iter().map(|one| given.placed(one)).collect();
         return Err(Error::Invalid(sorted(source, list)));
     }
-    let idle = effect::idle(&config, &given);
+    let is_built_in = |path: &str| {
+        built_in.as_ref().is_some_and(|root| has_key(root, path))
+            && !overlaid.iter().any(|root| has_key(root, path))
+            && !given.by_flag(path)
+    };
+    let idle = effect::idle(&config, &given, &is_built_in);
     let mut warnings = Warning::of_doubts(&doubts);
     warnings.extend(check::warnings(&config, is_legacy, &given));
     warnings.extend(idle.warnings());
@@ -186,10 +205,10 @@ pub fn load_with_overlays(
         has_block_bytes: given.has("live_store.max_block_bytes"),
         is_log_left_behind: config.target == "all"
             && config.storage.trace.wal.path != first_wal_path
-            && !has_log_path
-            && !given.by_flag(LOG_PATH),
+            && is_built_in(LOG_PATH),
         warnings,
         notes: idle.notes().collect(),
+        receivers_note,
         config,
     })
 }

@@ -1,5 +1,7 @@
 //! `-config.overlay`: one configuration file on top of another.
 
+use crate::blocks::receivers::Receivers;
+use crate::check::Warning;
 use crate::yaml::{Mark, Node, Value};
 
 /// Mappings merge, other values replace, and null changes nothing. Only `above` keeps its places, since a place names no file.
@@ -7,6 +9,29 @@ pub(crate) fn merged(mut below: Node, above: Node) -> Node {
     forget_places(&mut below);
     merge(&mut below, above);
     below
+}
+
+/// Returns a note that names the default receivers which an overlay turns off, as the first file that names any receiver.
+pub(crate) fn disabled_receivers(overlay: &str, receivers: &Receivers) -> Option<Warning> {
+    let paths = |receivers: &Receivers| -> Vec<String> {
+        receivers
+            .effective()
+            .listeners()
+            .into_iter()
+            .map(|(path, _)| path)
+            .collect()
+    };
+    let (mut disabled, enabled) = (paths(&Receivers::default()), paths(receivers));
+    disabled.retain(|path| !enabled.contains(path));
+    (!disabled.is_empty()).then(|| {
+        Warning::new(
+            format!(
+                "{overlay} turns off the default receivers {}",
+                disabled.join(", ")
+            ),
+            "they apply only while no file names a receiver; add them to keep them",
+        )
+    })
 }
 
 fn merge(below: &mut Node, above: Node) {

@@ -130,10 +130,6 @@ const REMOVED: &[(&str, &str)] = &[
     ("metrics_generator.traces_storage", NO_LOCAL_BLOCKS),
     ("metrics_generator.traces_query_storage", NO_LOCAL_BLOCKS),
     (
-        "overrides.defaults.metrics_generator.processor.local_blocks",
-        NO_LOCAL_BLOCKS,
-    ),
-    (
         "query_frontend.tolerate_failed_blocks",
         "incomplete results are marked as partial; remove the key",
     ),
@@ -199,6 +195,15 @@ pub fn unknown_key(entry: &Entry, known: &[&str], reader: &mut Reader) {
     }) {
         let message = "ignored by Vivace and rejected by Tempo; remove from the file";
         reader.doubt(entry.mark, message);
+        return;
+    }
+    // These stand under any tenant's name, so `tempo2::translate` has no path for them.
+    if path.starts_with("overrides.") && path.ends_with(".metrics_generator.processor.local_blocks")
+    {
+        reader.doubt(
+            entry.mark,
+            format!("ignored: this key was removed in Tempo 3: {NO_LOCAL_BLOCKS}"),
+        );
         return;
     }
     if let Some(to) = moved_to(&path) {

@@ -6,7 +6,10 @@ use crate::yaml::{Entry, Node, Value};
 
 const SECTIONS: &[&[&str]] = &[
     &["ingester"],
+    &["ingester_client"],
     &["compactor"],
+    &["metrics_generator", "processor", "local_blocks"],
+    &["metrics_generator", "traces_query_storage"],
     &["metrics_generator", "traces_storage"],
 ];
 

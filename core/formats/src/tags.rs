@@ -136,6 +136,15 @@ impl Tags {
         self.list[self.position(texts, key)?].1
     }
 
+    /// Returns the HTTP status code. Of two, that under the older name counts, as in Tempo.
+    #[inline(always)]
+    pub fn http_status(&self, texts: &Texts) -> Option<i64> {
+        let [current, older] = vivace_semconv::keys::HTTP_STATUS;
+        self.get(texts, older)
+            .or_else(|| self.get(texts, current))?
+            .integer(texts)
+    }
+
     /// Removes a tag.
     #[inline(always)]
     pub fn take(&mut self, texts: &Texts, key: &str) -> Option<Value> {

@@ -92,6 +92,16 @@ impl<'a> Texts<'a> {
         joined.unwrap_or_default()
     }
 
+    pub fn replace_byte(&mut self, text: Text, old: u8, new: u8) -> Text {
+        let replaced = self.derive(text, text.len(), |from, to| {
+            for (to, &byte) in to.iter_mut().zip(from) {
+                *to = if byte == old { new } else { byte };
+            }
+            Some(to.len())
+        });
+        replaced.unwrap_or_default()
+    }
+
     /// Takes either alphabet, with or without padding, as protobuf's JSON mapping does.
     pub fn decode_base64(&mut self, text: Text) -> Option<Text> {
         self.derive(

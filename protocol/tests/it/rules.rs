@@ -237,6 +237,38 @@ fn attributes_are_cut_at_the_border_of_a_character() {
 }
 
 #[test]
+fn a_stack_trace_keeps_both_ends() {
+    let stack = format!("Traceback\n{}KeyError: 'CHF'", "€ü frame\n".repeat(500));
+    let mut one = span("a");
+    one.attributes = vec![text("exception.stacktrace", &stack), text("other", &stack)];
+    let bytes = request(vec![one]).encode_to_vec();
+    for max_attribute_bytes in 2040..2070 {
+        let options = ScanOptions {
+            max_attribute_bytes,
+            partitions: vivace_model::Partitions::new(1),
+        };
+        let scanned = Scanner::new().scan("t", &bytes, &options).unwrap();
+        assert_eq!(scanned.truncated_keys, ["exception.stacktrace", "other"]);
+        let attributes = spans(&scanned.batches[0].1).remove(0).span.attributes;
+        assert_eq!(
+            attributes[1],
+            text(
+                "other",
+                &stack[..stack.floor_char_boundary(max_attribute_bytes)]
+            )
+        );
+        let Some(Value::StringValue(kept)) = attributes[0].value.clone().unwrap().value else {
+            panic!("{attributes:?}")
+        };
+        let (head, tail) = kept.split_once("\n... truncated ...\n").unwrap();
+        assert!(
+            stack.starts_with(head) && stack.ends_with(tail) && head.len().min(tail.len()) > 980
+        );
+        assert!((max_attribute_bytes - 12..=max_attribute_bytes).contains(&kept.len()));
+    }
+}
+
+#[test]
 fn text_that_is_not_utf8_is_repaired_and_counted() {
     let mut one = span("name-1");
     one.attributes = vec![text("key-2", "value-3")];

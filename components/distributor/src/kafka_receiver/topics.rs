@@ -18,7 +18,7 @@ pub struct Patterns {
 impl Topics {
     pub fn new(traces: &KafkaTraces) -> Result<Self, String> {
         if !traces.has_patterns() {
-            let mut names = traces.topics.clone();
+            let mut names = traces.topics.to_vec();
             names.sort();
             names.dedup();
             return Ok(Self::Named(names));
@@ -45,7 +45,9 @@ mod tests {
     use super::*;
 
     fn topics(included: &[&str], excluded: &[&str]) -> Result<Topics, String> {
-        let owned = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect();
+        let owned = |texts: &[&str]| {
+            vivace_config::types::Csv(texts.iter().map(|text| (*text).to_owned()).collect())
+        };
         Topics::new(&KafkaTraces {
             topics: owned(included),
             exclude_topics: owned(excluded),

@@ -10,6 +10,7 @@ const LARGE = windowAt(1)
 const SHARED = windowAt(2)
 const RENAMED = windowAt(3)
 const MERGED = windowAt(4)
+const CELERY = windowAt(5)
 
 /** Each span is the child of the one before. The root is missing, as it is for a reader who may not see its service. */
 function chain(start: number, ...parts: Partial<Span>[]): Span[] {
@@ -29,7 +30,22 @@ const call = (attributes: Span['attributes'] & object, more: Partial<Span> = {},
   chain(RENAMED + MINUTE, { ...web, kind: KIND.server }, { ...web, attributes, ...more }, ...below)
 const receive = { ...kafka, 'messaging.operation.type': 'receive' }
 
+const mailer = { service: 'mailer', kind: KIND.consumer }
+const celery = { 'messaging.destination': 'celery' }
+
 const open = useSpans(() => [
+  ...chain(
+    CELERY + MINUTE,
+    { ...web, kind: KIND.producer, attributes: celery },
+    { ...mailer, attributes: celery },
+  ),
+  ...chain(CELERY + MINUTE, { ...web, kind: KIND.producer, name: 'enqueue' }, mailer),
+  ...chain(
+    CELERY + MINUTE,
+    { ...web, attributes: { 'db.system': 'sqlite', 'db.name': 'shop.db' } },
+    { ...web, ms: 5, attributes: { 'db.system': 'sqlite' } },
+  ),
+  span(CELERY + MINUTE, { ...mailer, kind: KIND.client, name: 'ZREM', attributes: { 'db.system': 'redis' } }),
   ...Array.from({ length: 300 }, (_, i) =>
     chain(SMALL + 1000 + i * 1900, { ...web, ...(i % 10 === 0 && { error: 'boom' }) }, api, {
       kind: KIND.client,
@@ -143,4 +159,21 @@ test('of 200 services the failing one is drawn, and any other is found by name',
   await texts(services).toHaveLength(8)
   await page.getByRole('searchbox', { name: 'Find a service' }).fill('billing-14')
   await texts(services).toEqual(['billing-14', 'billing-140', 'billing-147'])
+})
+
+test('a producer with a consumer is a queue, and queries that are reported twice are named', async () => {
+  const page = await open('map', CELERY)
+  await roughTexts(rows(page).filter({ hasText: 'queue' })).toEqual([
+    'celery queue mailer 0.0017/s 0 % 10 ms all',
+    'enqueue queue mailer ≈ 0.0017/s 0 % 10 ms all',
+    'web celery queue 0.0017/s 0 % 10 ms all',
+    'web enqueue queue 0.0017/s 0 % 10 ms all',
+  ])
+  await page.getByText('Queries of web to sqlite are counted twice').waitFor()
+})
+
+test('a database command without a parent is no request', async () => {
+  const page = await open('overview', CELERY)
+  const endpoints = page.getByRole('region', { name: 'Endpoints' }).locator('tbody tr')
+  await texts(endpoints).toEqual([expect.not.stringContaining('ZREM')])
 })

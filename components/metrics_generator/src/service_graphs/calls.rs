@@ -215,8 +215,8 @@ impl Calls {
         }
         let exemplar = (at_ms, call.trace_id);
         let [client, server] = call.halves;
-        // An end without spans took no time that anybody knows of.
-        let nanos = |half: Option<Half>| half.map_or(0, |half| half.nanos);
+        // A virtual node gets the time of the side that has a span.
+        let nanos = |half: Option<Half>| half.or(client).or(server).map_or(0, |half| half.nanos);
         if let Some(metric) = self.server_seconds {
             store.observe(entry, metric, nanos(server), weight, exemplar);
         }

@@ -35,6 +35,16 @@ impl Side {
     }
 }
 
+/// What the attributes of a client or consumer span say that it does with messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum MessagingOperation {
+    /// A consumer span that fetches messages, which other spans of its service may then process.
+    Receive,
+    /// The same as a client span.
+    ClientReceive,
+    Other,
+}
+
 /// One side of a call, as its span tells it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Half {
@@ -47,10 +57,17 @@ pub(super) struct Half {
     pub met_nanos: u64,
     pub failed: bool,
     pub messaging: bool,
+    pub operation: MessagingOperation,
     /// A consumer that also waits for the spans that it links to: those decide whether it is unmatched.
     pub has_links: bool,
     pub weight: Amount,
     pub at_ms: i64,
+}
+
+impl Half {
+    pub fn is_receive(&self) -> bool {
+        self.operation != MessagingOperation::Other
+    }
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -3,6 +3,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
+use std::hash::Hash;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -23,13 +24,32 @@ pub(super) struct ProducerLabels {
 /// None: a filter policy dropped the span.
 pub(super) type Producer = Option<(Half, Arc<ProducerLabels>)>;
 
-/// Values by span, each with its arrival time.
-pub(super) struct Recent<V> {
-    values: HashMap<EdgeKey, (i64, V), RandomState>,
-    by_age: BinaryHeap<Reverse<(i64, EdgeKey)>>,
+/// A message that a service has got. It counts once, though both a `receive` span and a `process` span may tell of it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) struct Delivery {
+    pub producer: EdgeKey,
+    /// A hash of the service's name.
+    pub service: u64,
+    pub event: DeliveryEvent,
 }
 
-impl<V> Default for Recent<V> {
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) enum DeliveryEvent {
+    /// A consumer span other than `receive` has arrived.
+    Processed,
+    /// A `receive` span of kind consumer has arrived.
+    Received,
+    /// That span was counted at once, as the child of its producer.
+    Counted,
+}
+
+/// Values by span, each with its arrival time.
+pub(super) struct Recent<K, V> {
+    values: HashMap<K, (i64, V), RandomState>,
+    by_age: BinaryHeap<Reverse<(i64, K)>>,
+}
+
+impl<K: Ord, V> Default for Recent<K, V> {
     fn default() -> Self {
         Self {
             values: HashMap::default(),
@@ -38,9 +58,9 @@ impl<V> Default for Recent<V> {
     }
 }
 
-impl<V> Recent<V> {
+impl<K: Copy + Ord + Hash, V> Recent<K, V> {
     /// Of two values for one span the earlier one stays, whichever shard is first. False: there is no room.
-    pub fn insert(&mut self, key: EdgeKey, at_ms: i64, value: V, capacity: usize) -> bool {
+    pub fn insert(&mut self, key: K, at_ms: i64, value: V, capacity: usize) -> bool {
         if let Some(known) = self.values.get_mut(&key) {
             if at_ms < known.0 {
                 *known = (at_ms, value);
@@ -56,9 +76,14 @@ impl<V> Recent<V> {
     }
 
     /// The value of a span, if it arrived less than `wait_ms` before or after `at_ms`.
-    pub fn near(&self, key: &EdgeKey, at_ms: i64, wait_ms: i64) -> Option<&V> {
+    pub fn near(&self, key: &K, at_ms: i64, wait_ms: i64) -> Option<&V> {
         let (arrived_ms, value) = self.values.get(key)?;
         (arrived_ms.abs_diff(at_ms) < wait_ms.unsigned_abs()).then_some(value)
+    }
+
+    /// Returns when a value arrived.
+    pub fn arrival_ms(&self, key: &K) -> Option<i64> {
+        self.values.get(key).map(|known| known.0)
     }
 
     /// Evicts some values that arrived until then. False: there are no more.
@@ -82,15 +107,16 @@ impl<V> Recent<V> {
     }
 
     fn heap_bytes(&self) -> usize {
-        self.values.allocation_size() + self.by_age.capacity() * size_of::<(i64, EdgeKey)>()
+        self.values.allocation_size() + self.by_age.capacity() * size_of::<(i64, K)>()
     }
 }
 
 #[derive(Default)]
 pub(super) struct Tables {
-    pub producers: Recent<Producer>,
+    pub producers: Recent<EdgeKey, Producer>,
     /// Spans that a consumer links to.
-    pub linked: Recent<()>,
+    pub linked: Recent<EdgeKey, ()>,
+    pub deliveries: Recent<Delivery, ()>,
 }
 
 /// Locked once for a run of spans, never for each.
@@ -110,7 +136,9 @@ impl MessageCache {
     pub(super) fn update<T>(&self, change: impl FnOnce(&mut Tables) -> T) -> T {
         let mut tables = self.read();
         let result = change(&mut tables);
-        let bytes = tables.producers.heap_bytes() + tables.linked.heap_bytes();
+        let bytes = tables.producers.heap_bytes()
+            + tables.linked.heap_bytes()
+            + tables.deliveries.heap_bytes();
         self.bytes.store(bytes, Relaxed);
         result
     }
@@ -122,6 +150,9 @@ impl MessageCache {
             && self.update(|own| {
                 own.producers.evict_some(until_ms, capacity)
                     | own.linked.evict_some(until_ms, capacity)
+                    | own
+                        .deliveries
+                        .evict_some(until_ms, capacity.saturating_mul(2))
             })
     }
 

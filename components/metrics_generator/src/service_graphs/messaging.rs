@@ -4,16 +4,18 @@
 //! Every producer goes into the tenant's [`MessageCache`]. A consumer looks its producers up there once all shards have read
 //! past the end of its wait, so the result does not depend on which shard is faster.
 
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::hash::{BuildHasher as _, DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
-use foldhash::fast::RandomState;
+use foldhash::fast::{FixedState, RandomState};
 use hashbrown::HashMap;
 use vivace_model::{SpanId, TraceId, View};
 
 use super::calls::{Call, Calls};
-use super::edges::{EdgeKey, Half, Side};
-use super::message_cache::{MessageCache, Producer, ProducerLabels, Tables};
+use super::edges::{EdgeKey, Half, MessagingOperation, Side};
+use super::message_cache::{
+    Delivery, DeliveryEvent, MessageCache, Producer, ProducerLabels, Tables,
+};
 use super::pending::{Pending, PendingSpan};
 use crate::counts::GraphCounts;
 use crate::limits::{ARRIVALS_AHEAD_MS, CALLS_AT_ONCE, MAX_LINKS, MESSAGES_PER_ITEM};
@@ -43,12 +45,15 @@ pub(super) struct Messaging {
     wait_ms: i64,
     capacity: usize,
     schema: u64,
+    /// A `receive` span has waited here. Until then, a delivery that does not fit changes no count.
+    has_receives: bool,
     /// Queued when they arrive, and when their edge expires: each queue is in the order of arrival.
     arrived: Pending,
     expired: Pending,
     /// Not in the cache yet.
     new_producers: Vec<(EdgeKey, i64, Producer)>,
     new_links: Vec<(EdgeKey, i64)>,
+    new_deliveries: Vec<(Delivery, i64)>,
     /// Of the batch, by dimensions and service.
     labels: HashMap<Box<[Symbol]>, Arc<ProducerLabels>, RandomState>,
     // Buffers for one span.
@@ -56,6 +61,10 @@ pub(super) struct Messaging {
     producers: Vec<EdgeKey>,
     own_dimensions: Vec<Symbol>,
     other_dimensions: Vec<Symbol>,
+}
+
+fn service_hash(half: &Half, symbols: &Symbols) -> u64 {
+    FixedState::default().hash_one(symbols.text(half.service))
 }
 
 impl Messaging {
@@ -67,10 +76,12 @@ impl Messaging {
             wait_ms: settings.wait_ms,
             capacity: settings.max_items.saturating_mul(MESSAGES_PER_ITEM),
             schema: schema.finish(),
+            has_receives: false,
             arrived: Pending::default(),
             expired: Pending::default(),
             new_producers: Vec::new(),
             new_links: Vec::new(),
+            new_deliveries: Vec::new(),
             labels: HashMap::default(),
             label_key: Vec::new(),
             producers: Vec::new(),
@@ -134,6 +145,50 @@ impl Messaging {
         self.producers.len()
     }
 
+    /// Adds a parent that no edge waits for to the spans of the last `add_links`.
+    pub fn link_parent(&mut self, parent: EdgeKey, at_ms: i64) {
+        self.producers.push(parent);
+        self.new_links.push((parent, at_ms));
+    }
+
+    /// Notes that the consumer of the last `add_links` has got the messages of its links and of its parent.
+    pub fn add_deliveries(&mut self, own: EdgeKey, half: &Half, symbols: &Symbols) {
+        let event = if half.is_receive() {
+            DeliveryEvent::Received
+        } else {
+            DeliveryEvent::Processed
+        };
+        let service = service_hash(half, symbols);
+        let producers = self
+            .producers
+            .iter()
+            .copied()
+            .chain((!own.root).then_some(own));
+        self.new_deliveries.extend(producers.map(|producer| {
+            (
+                Delivery {
+                    producer,
+                    service,
+                    event,
+                },
+                half.at_ms,
+            )
+        }));
+    }
+
+    /// Notes that a `receive` span was counted as the child of its producer.
+    pub fn add_counted(&mut self, producer: EdgeKey, half: &Half, symbols: &Symbols) {
+        let service = service_hash(half, symbols);
+        self.new_deliveries.push((
+            Delivery {
+                producer,
+                service,
+                event: DeliveryEvent::Counted,
+            },
+            half.at_ms,
+        ));
+    }
+
     /// Queues the consumer of the last `add_links`. False: there is no room.
     pub fn await_links(&mut self, span: PendingSpan, dimensions: &[Symbol]) -> bool {
         self.arrived
@@ -154,13 +209,22 @@ impl Messaging {
 
     /// Shows other shards what was added.
     pub fn flush(&mut self, counts: &mut GraphCounts) {
-        if self.new_producers.is_empty() && self.new_links.is_empty() {
+        if self.new_producers.is_empty()
+            && self.new_links.is_empty()
+            && self.new_deliveries.is_empty()
+        {
             return;
         }
         self.cache.update(|tables| {
             for (key, at_ms, producer) in self.new_producers.drain(..) {
                 let fits = tables.producers.insert(key, at_ms, producer, self.capacity);
                 counts.message_overflow += u64::from(!fits);
+            }
+            // A consumer has one for its parent and one for each link.
+            let capacity = self.capacity.saturating_mul(2);
+            for (delivery, at_ms) in self.new_deliveries.drain(..) {
+                let fits = tables.deliveries.insert(delivery, at_ms, (), capacity);
+                counts.message_overflow += u64::from(!fits && self.has_receives);
             }
             for (key, at_ms) in self.new_links.drain(..) {
                 let fits = tables.linked.insert(key, at_ms, (), self.capacity);
@@ -198,6 +262,7 @@ impl Messaging {
                 break;
             };
             lookups += self.producers.len();
+            self.has_receives |= span.half.is_receive();
             if span.is_counted {
                 continue;
             }
@@ -229,7 +294,14 @@ impl Messaging {
         registry: &mut Registry,
         counts: &mut GraphCounts,
     ) -> bool {
-        let mut is_found = false;
+        let (mut is_found, service) = (false, service_hash(&span.half, &registry.symbols));
+        let preferred: &[DeliveryEvent] = match span.half.operation {
+            MessagingOperation::Other => &[DeliveryEvent::Counted],
+            MessagingOperation::Receive => &[DeliveryEvent::Processed],
+            MessagingOperation::ClientReceive => {
+                &[DeliveryEvent::Processed, DeliveryEvent::Received]
+            }
+        };
         for key in &self.producers {
             let Some(producer) = tables.producers.near(key, span.half.at_ms, self.wait_ms) else {
                 continue;
@@ -239,6 +311,22 @@ impl Messaging {
                 counts.dropped_edges += 1;
                 continue;
             };
+            // Another span counts instead, if it came in time to meet the producer.
+            let mut others = preferred.iter().filter_map(|&event| {
+                tables.deliveries.arrival_ms(&Delivery {
+                    producer: *key,
+                    service,
+                    event,
+                })
+            });
+            let is_in_time = |other_ms: i64| {
+                [half.at_ms, span.half.at_ms]
+                    .iter()
+                    .all(|ms| ms.abs_diff(other_ms) < self.wait_ms.unsigned_abs())
+            };
+            if others.any(is_in_time) {
+                continue;
+            }
             self.other_dimensions.fill(0);
             if labels.schema == self.schema {
                 for (symbol, text) in self.other_dimensions.iter_mut().zip(&labels.dimensions) {

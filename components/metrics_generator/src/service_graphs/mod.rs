@@ -189,6 +189,14 @@ impl ServiceGraphs {
             }
             half.has_links = true;
         }
+        if half.is_receive() && service != 0 {
+            match side {
+                Side::Client => self.add_receiving_client(batch, row, half, symbols),
+                // The service itself has asked for messages: no user has called it.
+                Side::Server if key.root && half.peer == 0 => return,
+                Side::Server => {}
+            }
+        }
         let id = match known {
             Some(id) => id,
             None => match self.edges.open(key, batch.at_ms) {
@@ -216,6 +224,12 @@ impl ServiceGraphs {
             && server.service != 0
         {
             let edge = self.edges.close(id);
+            if client.is_receive() && server.messaging && client.service == server.service {
+                return;
+            }
+            if server.is_receive() {
+                self.messaging.add_counted(key, &server, symbols);
+            }
             let [client_dimensions, server_dimensions] = self.edges.both_dimensions(id);
             let call = Call {
                 trace_id: key.trace_id,
@@ -274,11 +288,53 @@ impl ServiceGraphs {
         let links = self
             .messaging
             .add_links(batch.view, row.row, key, batch.at_ms);
+        self.messaging.add_deliveries(key, &half, symbols);
+        self.await_producers(batch, row, (key, half, links), symbols)
+    }
+
+    /// A `receive` span of kind client calls its broker, and is also a consumer of its links and its parent.
+    #[inline(never)]
+    fn add_receiving_client(
+        &mut self,
+        batch: &mut Batch<'_>,
+        row: Row,
+        half: Half,
+        symbols: &mut Symbols,
+    ) {
+        let key = key(batch, row, Side::Server);
+        let links = self
+            .messaging
+            .add_links(batch.view, row.row, key, batch.at_ms);
+        if !key.root {
+            self.messaging.link_parent(key, batch.at_ms);
+        }
+        // Its edge as a client decides whether it is unmatched.
+        let half = Half {
+            messaging: true,
+            has_links: true,
+            ..half
+        };
+        self.await_producers(
+            batch,
+            row,
+            (key, half, links + usize::from(!key.root)),
+            symbols,
+        );
+    }
+
+    /// Queues a consumer for the spans that were just noted as its links. True: it waits.
+    fn await_producers(
+        &mut self,
+        batch: &mut Batch<'_>,
+        row: Row,
+        (key, half, links): (EdgeKey, Half, usize),
+        symbols: &mut Symbols,
+    ) -> bool {
         if links == 0 {
             return false;
         }
         self.reader.dimensions(batch, row, symbols, &mut self.own);
-        let span = self.pending(key, side, half);
+        let span = self.pending(key, Side::Server, half);
         let waits = self.messaging.await_links(span, &self.own);
         match waits {
             true => self.counts.edges += links as u64,

@@ -1,16 +1,22 @@
 //! What a span tells of its side of a call.
 
-use vivace_model::{Owner, SpanId};
+use vivace_model::{Owner, SpanId, StringId, ValueType};
+use vivace_semconv::keys::{
+    CLIENT_SERVICE_NAME, MESSAGING_OPERATION, NETWORK_PEER_PORT, SERVER_SERVICE_NAME,
+};
+use vivace_semconv::{RECEIVE_OPERATIONS, SERVICE_GRAPH_DATABASE_ADDRESS, SERVICE_GRAPH_PEER};
 
-use super::edges::{EdgeKey, Half, Side};
+use super::edges::{EdgeKey, Half, MessagingOperation, Side};
 use crate::settings::ServiceGraphSettings;
 use crate::span_kinds::{CLIENT, CONSUMER, ERROR, PRODUCER, SERVER};
-use crate::spans::{Batch, KeyIndex, Keys, MultiplierRun, Row, printable};
+use crate::spans::{ABSENT, Batch, KeyIndex, Keys, MultiplierRun, Row, printable};
 use crate::symbols::{Symbol, Symbols};
 
 pub(super) struct Reader {
     service_name: KeyIndex,
-    peer: Vec<KeyIndex>,
+    /// What names the other side, by `Side`.
+    peer: [Vec<KeyIndex>; 2],
+    operation: [KeyIndex; 3],
     /// What marks a call of a database, and names it if nothing better does.
     database: Vec<KeyIndex>,
     /// Better names of a database.
@@ -53,19 +59,23 @@ pub(super) fn key(batch: &Batch<'_>, row: Row, side: Side) -> EdgeKey {
 impl Reader {
     pub fn new(settings: &ServiceGraphSettings, keys: &mut Keys) -> Self {
         let mut all = |names: &[String]| names.iter().map(|name| keys.add(name)).collect();
-        let (peer, database) = (
-            all(&settings.peer_attributes),
-            all(&settings.database_attributes),
-        );
+        // A configured list applies to both sides as it stands.
+        let is_default = settings.peer_attributes == SERVICE_GRAPH_PEER;
+        let peer = [CLIENT_SERVICE_NAME, SERVER_SERVICE_NAME].map(|own_name| {
+            let mut names = settings.peer_attributes.clone();
+            names.retain(|name| !is_default || name != own_name);
+            all(&names)
+        });
+        let database = all(&settings.database_attributes);
         let dimensions = all(&settings.dimensions);
         Self {
             peer,
             database,
             dimensions,
             service_name: keys.add("service.name"),
-            addresses: ["peer.service", "server.address", "network.peer.address"]
-                .map(|name| keys.add(name)),
-            port: keys.add("network.peer.port"),
+            operation: MESSAGING_OPERATION.map(|name| keys.add(name)),
+            addresses: SERVICE_GRAPH_DATABASE_ADDRESS.map(|name| keys.add(name)),
+            port: keys.add(NETWORK_PEER_PORT),
             multiplier: MultiplierRun::new(&settings.multiplier, keys),
             text: String::new(),
         }
@@ -105,11 +115,35 @@ impl Reader {
     ) -> Option<(usize, Symbol)> {
         let mut keys = keys.iter().enumerate();
         keys.find_map(|(at, &key)| {
+            if batch.keys.id(key) == ABSENT {
+                return None;
+            }
             let value = self.value(batch, Owner::Span, row.row, key, symbols);
             value
                 .filter(|&symbol| symbol != 0)
                 .map(|symbol| (at, symbol))
         })
+    }
+
+    #[inline]
+    fn operation(&self, batch: &Batch<'_>, row: Row) -> MessagingOperation {
+        let receive = match batch.view.kinds().get(row.row) {
+            CLIENT => MessagingOperation::ClientReceive,
+            CONSUMER => MessagingOperation::Receive,
+            _ => return MessagingOperation::Other,
+        };
+        let attributes = batch.view.owned_attributes(Owner::Span);
+        let found = self
+            .operation
+            .iter()
+            .find_map(|&key| printable(&attributes, row.row, batch.keys.id(key)));
+        let text = found
+            .filter(|raw| raw.kind == ValueType::String as u32)
+            .map(|raw| batch.view.string(StringId(raw.bits as u32)));
+        match text {
+            Some(text) if RECEIVE_OPERATIONS.contains(&text) => receive,
+            _ => MessagingOperation::Other,
+        }
     }
 
     pub fn half(
@@ -122,7 +156,7 @@ impl Reader {
         let view = batch.view;
         let start = view.start_unix_nanos().get(row.row);
         let nanos = view.duration_nanos().get(row.row);
-        let peer = self.first(batch, row, &self.peer, symbols);
+        let peer = self.first(batch, row, &self.peer[side as usize], symbols);
         Half {
             service,
             peer: peer.map_or(0, |peer| peer.1),
@@ -133,6 +167,7 @@ impl Reader {
             },
             failed: view.status_codes().get(row.row) == ERROR,
             messaging: is_messaging(batch, row),
+            operation: self.operation(batch, row),
             has_links: false,
             weight: self.multiplier.of(batch, row),
             at_ms: batch.at_ms,

@@ -12,7 +12,7 @@ use vivace_model::{TraceId, View};
 
 pub use self::filter::Filter;
 pub(crate) use self::filter::FilterRun;
-pub(crate) use self::keys::{KeyIndex, Keys, Raw, printable, scalar};
+pub(crate) use self::keys::{ABSENT, KeyIndex, Keys, Raw, printable, scalar};
 pub(crate) use self::multiplier::MultiplierRun;
 pub(crate) use self::selection::Selection;
 pub(crate) use self::texts::{Texts, write_value};

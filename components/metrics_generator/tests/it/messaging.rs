@@ -160,3 +160,77 @@ fn a_full_cache_costs_no_edge_of_a_first_consumer() {
     assert_eq!(requests(&found)[0].1, 20.0);
     assert_eq!((counts.dropped_spans, counts.message_overflow), (0, 12));
 }
+
+const CLIENT: i32 = 3;
+
+/// A span of "bank" in the trace of the producer, which has the ID 1.
+fn operation(name: &'static str, kind: i32, (id, parent): (u8, u8), is_linked: bool) -> Span {
+    Span {
+        attributes: vec![("messaging.operation.type", name.into())],
+        links: if is_linked { vec![(1, 1)] } else { vec![] },
+        ..span(id, parent, kind, "bank", 1)
+    }
+}
+
+#[test]
+fn a_message_counts_once_for_each_service_however_it_is_received_and_processed() {
+    let receives = [(0, true), (1, false), (1, true), (0, false)];
+    let processes = [
+        None,
+        Some((2, true)),
+        Some((2, false)),
+        Some((1, false)),
+        Some((0, true)),
+    ];
+    for (kind, receive) in [CLIENT, CONSUMER]
+        .into_iter()
+        .flat_map(|kind| receives.map(|one| (kind, one)))
+    {
+        for process in processes {
+            let mut spans = vec![
+                span(1, 0, PRODUCER, "shop", 1),
+                span(9, 1, CONSUMER, "mail", 1),
+                operation("receive", kind, (2, receive.0), receive.1),
+            ];
+            spans.extend(
+                process.map(|(parent, links)| operation("process", CONSUMER, (3, parent), links)),
+            );
+            let is_known = process
+                .into_iter()
+                .chain([receive])
+                .any(|(parent, links)| parent == 1 || links);
+            let mut random = fastrand::Rng::with_seed(1);
+            for _ in 0..24 {
+                random.shuffle(&mut spans);
+                let found = made(&graphs(|_, _| {}), &spans).0;
+                let edges = requests(&found);
+                let case = format!("{kind} {receive:?} {process:?}: {edges:?}");
+                assert_eq!(edges.len(), 1 + usize::from(is_known), "{case}");
+                assert!(
+                    edges
+                        .iter()
+                        .all(|(labels, count)| labels.contains("shop") && *count == 1.0),
+                    "{case}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn a_receiving_client_gives_way_to_any_consumer() {
+    for consumer in [
+        span(3, 1, CONSUMER, "bank", 1),
+        operation("receive", CONSUMER, (3, 0), true),
+    ] {
+        let spans = [
+            span(1, 0, PRODUCER, "shop", 1),
+            operation("receive", CLIENT, (2, 0), true),
+            consumer,
+        ];
+        assert!(matches!(
+            requests(&made(&graphs(|_, _| {}), &spans).0)[..],
+            [(_, 1.0)]
+        ));
+    }
+}

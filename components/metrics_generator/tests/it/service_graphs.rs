@@ -383,3 +383,48 @@ fn databases_are_named_by_their_address_first() {
         expect(&found, &labels, &[("request_total", 1.0)]);
     }
 }
+
+#[test]
+fn newer_names_of_a_peer_come_last_and_only_by_default() {
+    let with = |kind, keys: &[&'static str]| Span {
+        attributes: keys.iter().map(|&key| (key, key.into())).collect(),
+        ..span(1, 0, kind, "shop", 2000)
+    };
+    let both = ["client.service.name", "server.service.name"];
+    for (span, edge) in [
+        (
+            with(CLIENT, &["service.peer.name"]),
+            "client=shop server=service.peer.name",
+        ),
+        (
+            with(CLIENT, &["service.peer.name", "peer.service"]),
+            "client=shop server=peer.service",
+        ),
+        (
+            with(CLIENT, &both),
+            "client=shop server=server.service.name",
+        ),
+        (
+            with(SERVER, &both),
+            "client=client.service.name server=shop",
+        ),
+    ] {
+        let times = [
+            ("request_client_seconds_sum", 2.0),
+            ("request_server_seconds_sum", 2.0),
+        ];
+        expect(
+            &made(&graphs(|_, _| {}), &[span]).0,
+            &format!("{edge} connection_type=virtual_node"),
+            &times,
+        );
+    }
+    let configured = graphs(|config, _| {
+        config.processor.service_graphs.peer_attributes = vec!["peer.service".into()]
+    });
+    assert!(
+        made(&configured, &[with(CLIENT, &["service.peer.name"])])
+            .0
+            .is_empty()
+    );
+}

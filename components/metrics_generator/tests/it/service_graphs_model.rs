@@ -98,8 +98,16 @@ fn model(calls: &[Call]) -> Series {
         let server = if call.has_server { call.server } else { "" };
         let peer = if call.has_client { call.peer } else { "" };
         let (client_ms, server_ms) = (
-            if call.has_client { call.millis } else { 0 },
-            if call.has_server { call.millis / 2 } else { 0 },
+            if call.has_client {
+                call.millis
+            } else {
+                call.millis / 2
+            },
+            if call.has_server {
+                call.millis / 2
+            } else {
+                call.millis
+            },
         );
         let is_database = !client.is_empty() && !call.database.is_empty();
         let (client, server, kind, server_ms) = match (client, server) {

@@ -5,6 +5,7 @@ mod track;
 use serde::{Deserialize, Serialize};
 
 use self::track::{Found, Track};
+use crate::database::ServicesWithRequests;
 use crate::limits::{DEPLOYS, MIN_TRACES};
 use crate::statistics::p_value;
 use crate::summary::{Operation, Summary};
@@ -56,10 +57,21 @@ pub fn find_change(summary: &Summary) -> Option<Change> {
         .filter_map(|cells| cells.last())
         .map(|cell| cell.0 << shift)
         .max()?;
+    let traces = |cells: &Cells| {
+        cells
+            .iter()
+            .map(|cell| cell.1.traces)
+            .fold(0, u64::saturating_add)
+    };
+    let counted = timeline
+        .series
+        .iter()
+        .map(|((operation, root), cells)| (operation, root, traces(cells)));
+    let services = ServicesWithRequests::new(counted, 2 * MIN_TRACES);
     let series: Vec<_> = timeline
         .series
         .iter()
-        .filter(|(_, cells)| !cells.is_empty())
+        .filter(|((_, root), cells)| !cells.is_empty() && services.compares(root))
         .collect();
     let track_of = |series: &[(&Series, &Cells)]| {
         Track::new(

@@ -12,6 +12,7 @@ use vivace_model::TraceId;
 use self::timeline::OpenTimeline;
 use crate::beside::Beside;
 use crate::children::{Children, Node};
+use crate::database::{mark_duplicate_queries, root_operation};
 use crate::limits::{NAME_BYTES, OPEN_ROWS, TRACE_SPANS, WEIGHT};
 use crate::summary::{
     CLIENT, CONSUMER, FOREGROUND, Group, Link, Operation, PRODUCER, Role, SERVER, Shape, Site,
@@ -22,13 +23,6 @@ use crate::sums::{Calls, LOG_UNIT, MILLISECOND, Requests, Sum, Timing, Totals, U
 /// The resource attributes that findings are broken down by, coarsest first.
 pub const PLACE_ATTRIBUTES: [&str; 3] =
     ["service.version", "cloud.availability_zone", "k8s.pod.name"];
-
-/// The span attributes that say that a server rejected a request for overload, and their values.
-pub const THROTTLING_CODES: [(&str, u64); 3] = [
-    ("http.response.status_code", 429),
-    ("http.status_code", 429),
-    ("rpc.grpc.status_code", 8),
-];
 
 /// A text of one recorder. The default is the empty one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -62,10 +56,13 @@ pub struct Span {
     /// OTLP's number.
     pub kind: u8,
     pub is_error: bool,
-    /// It has one of [`THROTTLING_CODES`].
+    /// Its status code says that a request was rejected for overload.
     pub is_throttled: bool,
     /// What its attributes say that it calls. Used only if no span answers it.
     pub peer: Name,
+    /// For a call of a database: its system, such as `redis`, and the instrumentation scope that has reported the call.
+    pub database: Name,
+    pub scope: Name,
     pub place: Place,
     /// How many spans it stands for. With 0 it only shapes the tree.
     pub weight: f64,
@@ -160,6 +157,7 @@ pub struct Recorder {
     nodes: Vec<Node>,
     children: Children,
     beside: Beside,
+    database_calls: Vec<(u32, usize)>,
     /// Rows that the current trace has spans in.
     open_timings: Vec<u32>,
     open_calls: Vec<u32>,
@@ -192,6 +190,12 @@ impl Recorder {
         let name = Name(self.names.len() as u32);
         self.numbers.insert(text, name);
         name
+    }
+
+    pub fn text(&self, name: Name) -> &str {
+        self.names
+            .get((name.0 as usize).wrapping_sub(1))
+            .map_or("", |text| text)
     }
 
     /// Says that no [`Name`] is in use any more. Call it between batches: it bounds the memory of names.
@@ -245,7 +249,8 @@ impl Recorder {
         };
         let times = spans.iter().map(|span| span.critical_time);
         let (time, weight) = (times.fold(0, u64::saturating_add), weight_of(&spans[root]));
-        let (stratum, requests) = self.requests.row((self.nodes[root].operation, shape));
+        let root = self.operations.row(root_operation(&spans[root], spans)).0;
+        let (stratum, requests) = self.requests.row((root, shape));
         if weight > 0 {
             requests.weights.observe(weight);
             requests.time.add(&product(weight, time));
@@ -267,6 +272,7 @@ impl Recorder {
             ..Node::default()
         }));
         self.children.examine(spans, &mut self.nodes);
+        mark_duplicate_queries(spans, &mut self.nodes, &mut self.database_calls);
         let all = || spans.iter().zip(&self.nodes);
         if all().any(|(span, node)| node.is_idle(span)) {
             let calls = all().filter(|(span, node)| !node.is_idle(span) && span.kind != CONSUMER);
@@ -277,7 +283,7 @@ impl Recorder {
     fn observe(&mut self, spans: &[Span], at: usize, stratum: u32) {
         let (span, node) = (&spans[at], self.nodes[at]);
         let weight = weight_of(span);
-        if weight == 0 {
+        if weight == 0 || node.is_duplicate {
             return;
         }
         let callee = node.callee.map(|at| &spans[at as usize]);

@@ -3,6 +3,7 @@
 use foldhash::HashMap;
 
 use super::{Name, Parent, Recorder, Span};
+use crate::database::root_operation;
 use crate::limits::{OPEN_CELLS, OPEN_ROWS};
 use crate::summary::{INTERNAL, Operation};
 use crate::sums::{MILLISECOND, Sum as _};
@@ -100,7 +101,8 @@ impl Recorder {
             }
         }
         open.spans.sort_unstable();
-        let (root, interval) = (number(root), second >> self.summary.timeline.shift());
+        let root = self.operations.row(root_operation(root, spans)).0;
+        let interval = second >> self.summary.timeline.shift();
         for same in open.spans.chunk_by(|a, b| a.0 == b.0) {
             let (mut weight, mut log, mut failed) = (0, 0, 0);
             for span in same.iter().map(|(_, at)| &spans[*at]) {

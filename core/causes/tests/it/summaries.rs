@@ -138,6 +138,8 @@ fn random_summary(random: &mut Rng) -> Summary {
             kind: random.u8(2..4),
             is_error: random.bool(),
             is_throttled: random.bool(),
+            database: names[random.usize(..names.len())],
+            scope: names[random.usize(..names.len())],
             peer: names[random.usize(..2)],
             place: [names[random.usize(..5)]; 3],
             weight: weights[random.usize(..weights.len())],

@@ -148,8 +148,8 @@ fn retries_are_blamed_on_the_callee_that_fails_or_rejects() {
     // Error and 429 of the client span, and of the server span; and how the finding's query ends.
     for (marks, query) in [
         ([(true, false), (true, false)], "server && status = error }"),
-        ([(true, true), (false, true)], "status_code = 8) }"),
-        ([(false, false), (false, true)], "status_code = 8) }"),
+        ([(true, true), (false, true)], "status_code = 8 "),
+        ([(false, false), (false, true)], "status_code = 8 "),
         ([(true, true), (false, false)], "client && status = error }"),
     ] {
         let report = retried(|spans| {
@@ -160,7 +160,7 @@ fn retries_are_blamed_on_the_callee_that_fails_or_rejects() {
         assert_eq!(services(&report), ["stock"], "{marks:?}: {report:?}");
         let finding = &report.causes[0].findings[0];
         assert_eq!(finding.r#type, FindingType::Errors);
-        assert!(finding.query.ends_with(query), "{finding:?}");
+        assert!(finding.query.contains(query), "{finding:?}");
     }
 }
 
@@ -185,4 +185,21 @@ fn a_cause_without_a_name_is_called_unknown() {
     assert!(report.message.contains("cause is an unknown service"));
     let message = &report.causes[0].findings[0].message;
     assert!(message.starts_with("The self time of unknown service: GET /"));
+}
+
+#[test]
+fn lone_database_commands_are_compared_if_their_service_has_hardly_any_requests() {
+    for (period, status) in [(100, Status::Changed), (2, Status::Unchanged)] {
+        let count = std::cell::Cell::new(0);
+        let report = compare(|trace| {
+            if count.replace(count.get() + 1) % period == 0 {
+                trace.add(0, ("job", "GET /health", SERVER), (0, 5));
+                return;
+            }
+            let time = trace.jitter + if trace.is_late { 200 } else { 20 };
+            let command = trace.add(0, ("job", "UPDATE", CLIENT), (0, time));
+            trace.span(command).database = trace.recorder.name("mysql");
+        });
+        assert_eq!(report.status, status, "{report:?}");
+    }
 }

@@ -95,7 +95,7 @@ block! {
         /// Generate a histogram of the latency between producer and consumer spans.
         enable_messaging_system_latency_histogram: bool;
         /// Attributes that name an uninstrumented peer (a virtual node), in order of precedence.
-        peer_attributes: Vec<String> = texts(&["peer.service", "db.name", "db.system", "db.system.name"]);
+        peer_attributes: Vec<String> = texts(&vivace_semconv::SERVICE_GRAPH_PEER);
         /// Attribute that holds the sampling ratio, used to scale counts up.
         span_multiplier_key: String;
         /// Also read the sampling probability from the W3C tracestate.
@@ -103,7 +103,7 @@ block! {
         /// Add the `virtual_node` label, which marks the uninstrumented side of an edge.
         enable_virtual_node_label: bool;
         /// Attributes that name a database, in order of precedence.
-        database_name_attributes: Vec<String> = texts(&["db.namespace", "db.name", "db.system", "db.system.name"]);
+        database_name_attributes: Vec<String> = texts(&vivace_semconv::SERVICE_GRAPH_DATABASE);
         /// Policies that include or exclude spans.
         filter_policies: Vec<FilterPolicy>;
     }

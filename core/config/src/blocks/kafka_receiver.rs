@@ -50,9 +50,9 @@ block! {
     /// The topics with spans.
     pub struct KafkaTraces {
         /// Topics to consume. If one starts with `^`, all are regular expressions.
-        topics: Vec<String> = vec!["otlp_spans".into()];
+        topics: Csv = Csv::of(&["otlp_spans"]);
         /// Regular expressions of topics to leave out. Requires regular expressions in `topics`.
-        exclude_topics: Vec<String>;
+        exclude_topics: Csv;
         /// Encoding of the record values.
         encoding: KafkaEncoding;
         /// The older spelling of `topics`, for one topic.
@@ -95,9 +95,9 @@ block! {
         #[effect(unsupported(NO_TLS_OPTION))]
         server_name_override: String;
         #[effect(unsupported(NO_TLS_OPTION))]
-        cipher_suites: Vec<String>;
+        cipher_suites: Csv;
         #[effect(unsupported(why::TLS_DEFAULTS))]
-        curve_preferences: Vec<String>;
+        curve_preferences: Csv;
         #[effect(unsupported("only the configured CAs are trusted"))]
         include_system_ca_certs_pool: bool;
         #[effect(unused("certificates are always reloaded when their files change"))]
@@ -188,7 +188,7 @@ block! {
         /// Copy `headers` to resource attributes named `kafka.header.<name>`.
         extract_headers: bool;
         /// Names of the record headers to copy.
-        headers: Vec<String>;
+        headers: Csv;
     }
 }
 
@@ -285,10 +285,10 @@ impl KafkaReceiver {
             .into_iter()
             .find(|it| !it.is_empty());
         if let Some(topic) = topic.filter(|_| !has("topics")) {
-            traces.topics = vec![topic.clone()];
+            traces.topics.0 = vec![topic.clone()];
         }
         if !traces.exclude_topic.is_empty() && !has("exclude_topics") {
-            traces.exclude_topics = vec![traces.exclude_topic.clone()];
+            traces.exclude_topics.0 = vec![traces.exclude_topic.clone()];
         }
         if let Some(encoding) = self.encoding.filter(|_| !has("encoding")) {
             traces.encoding = encoding;

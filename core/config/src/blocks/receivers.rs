@@ -8,7 +8,7 @@ use super::kafka_receiver::KafkaReceiver;
 use crate::block::{block, choice};
 use crate::effect::{own, refused, unsupported, unused, why};
 use crate::field::{Field, KeyInfo, Reader, Secrets, read_value};
-use crate::types::{Any, Duration, Enabled, MIB, Secret, mins, secs};
+use crate::types::{Any, Csv, Duration, Enabled, MIB, Secret, mins, secs};
 use crate::yaml::{Node, Value};
 
 choice! {
@@ -53,10 +53,10 @@ block! {
         #[effect(unsupported("TLS 1.3 is always enabled"))]
         max_version: CollectorTlsVersion;
         /// Allowed cipher suites. Empty means the defaults.
-        cipher_suites: Vec<String>;
+        cipher_suites: Csv;
         /// Key exchange groups.
         #[effect(unsupported(why::TLS_DEFAULTS))]
-        curve_preferences: Vec<String>;
+        curve_preferences: Csv;
         /// Pause between two reads of the certificate's files; 0 = never again.
         #[effect(unsupported("certificates are always reloaded when their files change"))]
         reload_interval: Duration;
@@ -153,11 +153,11 @@ block! {
     /// Requests from pages of other origins.
     pub struct Cors {
         /// Allowed origins. `*` matches any characters.
-        allowed_origins: Vec<String>;
+        allowed_origins: Csv;
         /// Additional request headers that browsers may send.
-        allowed_headers: Vec<String>;
+        allowed_headers: Csv;
         /// Response headers that browsers expose to scripts.
-        exposed_headers: Vec<String>;
+        exposed_headers: Csv;
         /// How long browsers may cache a preflight response, in seconds.
         max_age: u32;
     }
@@ -182,7 +182,7 @@ block! {
         /// Headers added to every response.
         response_headers: BTreeMap<String, Secret>;
         /// Accepted values of `Content-Encoding`, with "" for uncompressed. Empty accepts all.
-        compression_algorithms: Vec<String>;
+        compression_algorithms: Csv<true>;
         /// Timeout for reading a whole request. 0 means none.
         read_timeout: Duration;
         /// Timeout for reading the request headers.

@@ -199,12 +199,13 @@ impl Idle {
     }
 }
 
-/// The keys of a configuration that are set to something and do nothing.
-pub(crate) fn idle(config: &Config, given: &Given<'_>) -> Idle {
+/// The keys of a configuration that are set to something and do nothing, except those that only the built-in file sets.
+pub(crate) fn idle(config: &Config, given: &Given<'_>, is_built_in: &dyn Fn(&str) -> bool) -> Idle {
     let mut idle = Idle::default();
     // `kind`: the declared path, without the name of a receiver.
     let mut note = |leaf: Leaf<'_>, kind: &str, path: &str| {
-        let Some((key, effect)) = effect_of(&config.target, kind) else {
+        let Some((key, effect)) = effect_of(&config.target, kind).filter(|_| !is_built_in(path))
+        else {
             return;
         };
         let spot = Spot::new(path, kind, key);

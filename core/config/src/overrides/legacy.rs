@@ -27,7 +27,12 @@ fn scoped(name: &str) -> Option<Vec<&str>> {
     }
     if let Some(rest) = name.strip_prefix("metrics_generator_") {
         if let Some(rest) = rest.strip_prefix("processor_") {
-            let processors = ["service_graphs", "span_metrics", "host_info"];
+            let processors = [
+                "service_graphs",
+                "span_metrics",
+                "host_info",
+                "local_blocks",
+            ];
             for processor in processors {
                 if let Some(key) = rest
                     .strip_prefix(processor)

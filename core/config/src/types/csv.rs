@@ -3,9 +3,9 @@
 use crate::field::{Field, Reader, Secrets, scalar_text};
 use crate::yaml::{Node, Style, Value};
 
-/// `a,b` or a YAML list. A flag given again adds to the list.
+/// `a,b` or a YAML list. A flag given again adds to the list. With `KEEPS_EMPTY`, `,b` begins with an empty item.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Csv(pub Vec<String>);
+pub struct Csv<const KEEPS_EMPTY: bool = false>(pub Vec<String>);
 
 impl Csv {
     pub fn of(items: &[&str]) -> Csv {
@@ -13,7 +13,7 @@ impl Csv {
     }
 }
 
-impl std::ops::Deref for Csv {
+impl<const KEEPS_EMPTY: bool> std::ops::Deref for Csv<KEEPS_EMPTY> {
     type Target = [String];
 
     fn deref(&self) -> &[String] {
@@ -21,15 +21,23 @@ impl std::ops::Deref for Csv {
     }
 }
 
-impl Field for Csv {
+impl<'a, const KEEPS_EMPTY: bool> IntoIterator for &'a Csv<KEEPS_EMPTY> {
+    type Item = &'a String;
+    type IntoIter = std::slice::Iter<'a, String>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        self.0.iter()
+    }
+}
+
+impl<const KEEPS_EMPTY: bool> Field for Csv<KEEPS_EMPTY> {
     fn read(&mut self, node: &Node, reader: &mut Reader) {
         match &node.value {
             Value::Scalar(scalar) => {
-                let items = scalar
-                    .text
-                    .split(',')
-                    .map(str::trim)
-                    .filter(|item| !item.is_empty());
+                let items =
+                    scalar.text.split(',').map(str::trim).filter(|item| {
+                        !item.is_empty() || (KEEPS_EMPTY && scalar.text.contains(','))
+                    });
                 if scalar.style != Style::Flag {
                     self.0.clear();
                 }
@@ -38,7 +46,10 @@ impl Field for Csv {
             Value::List(items) => {
                 self.0.clear();
                 for item in items {
-                    if let Some(text) = scalar_text(item, reader, "a text") {
+                    // An unset variable leaves an empty item, as in a list of strings.
+                    if item.is_null() {
+                        self.0.push(String::new());
+                    } else if let Some(text) = scalar_text(item, reader, "a text") {
                         self.0.push(text.to_string());
                     }
                 }
@@ -56,7 +67,7 @@ impl Field for Csv {
     }
 
     fn zero() -> Self {
-        Csv::default()
+        Self::default()
     }
 
     fn kind() -> String {

@@ -25,19 +25,19 @@ fn loaded(keys: &str) -> (Loaded, KafkaReceiver) {
 fn older_keys_apply_unless_the_current_ones_are_set() {
     let older = "topic: old, encoding: jaeger_proto";
     let traces = loaded(older).1.traces;
-    assert_eq!(traces.topics, ["old"]);
+    assert_eq!(traces.topics.0, ["old"]);
     assert_eq!(traces.encoding, KafkaEncoding::JaegerProto);
 
     let both = format!("{older}, traces: {{topics: [new], encoding: otlp_proto}}");
     let traces = loaded(&both).1.traces;
-    assert_eq!(traces.topics, ["new"]);
+    assert_eq!(traces.topics.0, ["new"]);
     assert_eq!(traces.encoding, KafkaEncoding::OtlpProto);
 
     let traces = loaded("traces: {topic: '^a.*', exclude_topic: ab}")
         .1
         .traces;
-    assert_eq!(traces.topics, ["^a.*"]);
-    assert_eq!(traces.exclude_topics, ["ab"]);
+    assert_eq!(traces.topics.0, ["^a.*"]);
+    assert_eq!(traces.exclude_topics.0, ["ab"]);
 }
 
 #[test]

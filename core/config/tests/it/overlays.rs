@@ -161,3 +161,50 @@ fn a_trace_limit_that_is_set_to_its_default_counts_as_set() -> Result<(), String
     )?));
     Ok(())
 }
+
+#[test]
+fn notes_are_about_what_the_overlay_does() -> Result<(), String> {
+    assert_eq!(load(None, &["shards: 2"], &[])?.notes, []);
+    assert_eq!(
+        load(None, &["block_builder: {wal: {path: /a}}"], &[])?
+            .notes
+            .len(),
+        1
+    );
+    let file = Some("storage: {trace: {backend: local, local: {path: /b}}}");
+    let loaded = load(
+        file,
+        &[
+            "distributor: {receivers: {zipkin: {compression_algorithms: ',gzip', cors: {allowed_origins: 'http://a, http://b'}}}}",
+        ],
+        &[],
+    )?;
+    assert!(
+        loaded
+            .receivers_note
+            .unwrap()
+            .message
+            .contains("turns off the default receivers")
+    );
+    assert!(
+        format!("{:?}", loaded.config.distributor.receivers)
+            .contains(r#"["http://a", "http://b"]"#)
+    );
+    assert!(format!("{:?}", loaded.config.distributor.receivers).contains(r#"["", "gzip"]"#));
+    assert_eq!(load(file, &["shards: 2"], &[])?.receivers_note, None);
+    Ok(())
+}
+
+#[test]
+fn local_blocks_and_the_ingester_client_are_warnings() -> Result<(), String> {
+    let local_blocks = "metrics_generator: {processor: {local_blocks: {flush_to_storage: true}}}";
+    for text in [
+        local_blocks,
+        &format!("overrides: {{defaults: {{{local_blocks}}}}}"),
+        "ingester_client: {remote_timeout: 5s}",
+    ] {
+        let warnings = load(None, &[text], &[])?.warnings;
+        assert!(warnings[0].explain.contains("removed in Tempo 3"), "{text}");
+    }
+    Ok(())
+}

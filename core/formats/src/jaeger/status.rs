@@ -8,7 +8,6 @@ use crate::text::Texts;
 pub(super) fn take<'a>(texts: &'a Texts, tags: &mut Tags, kind: Kind) -> Status<'a> {
     let description = |tags: &mut Tags| tags.take_text(texts, "otel.status_description");
     let http_message = |tags: &Tags| tags.get(texts, "http.status_message")?.text();
-    let http_code = |tags: &Tags| tags.get(texts, "http.status_code")?.integer(texts);
     let otel_code = tags.take(texts, "otel.status_code");
     let (code, message) = if let Some(Value::Bool(true)) = tags.get(texts, "error") {
         tags.take(texts, "error");
@@ -22,7 +21,7 @@ pub(super) fn take<'a>(texts: &'a Texts, tags: &mut Tags, kind: Kind) -> Status<
         };
         (code, description(tags))
     } else {
-        match (http_code(tags), kind) {
+        match (tags.http_status(texts), kind) {
             // As in Tempo, 399 is an error.
             (None | Some(100..=398), _) | (Some(400..=499), Kind::Server) => {
                 (StatusCode::Unset, None)

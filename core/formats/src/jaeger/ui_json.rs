@@ -1,4 +1,4 @@
-//! The JSON that Jaeger's query API returns and its UI downloads.
+//! The JSON that Jaeger's query API returns and its UI downloads, and the documents that it stores in Elasticsearch.
 
 use super::proto_json::{boolean, double, reference_type};
 use super::{Builder, Dialect, Reference};
@@ -77,6 +77,7 @@ fn process(json: &mut Json, builder: &mut Builder, output: &mut Output) -> Resul
     json.object(|json, name| match name {
         b"servicename" => json.string().map(|name| process.name = name),
         b"tags" => tags(json, &mut process.tags),
+        b"tag" => tag_fields(json, &mut process.tags),
         _ => json.skip(),
     })?;
     Ok(process.finish(Dialect::Protobuf, &mut json.texts, output))
@@ -95,6 +96,7 @@ fn span(json: &mut Json, builder: &mut Builder, output: &mut Output) -> Result {
             b"starttime" => span.start = nanos_of_micros(micros(json)?),
             b"duration" => span.duration = micros(json)?.saturating_mul(1000),
             b"tags" => tags(json, &mut builder.tags)?,
+            b"tag" => tag_fields(json, &mut builder.tags)?,
             b"logs" => json.array(|json| log(json, builder))?,
             b"process" => own_process = Some(process(json, builder, output)?),
             b"processid" => process_id = json.string()?,
@@ -160,6 +162,14 @@ fn tags(json: &mut Json, tags: &mut Tags) -> Result {
             Ok(())
         })?;
         let value = convert(&mut json.texts, kind, value).unwrap_or(value);
+        tags.put(&json.texts, key, value)
+    })
+}
+
+/// Reads tags as Elasticsearch has them with "tags as fields": one object, with `@` for each dot of a key.
+fn tag_fields(json: &mut Json, tags: &mut Tags) -> Result {
+    json.map(|json, key| {
+        let (key, value) = (json.texts.replace_byte(key, b'@', b'.'), json.any()?);
         tags.put(&json.texts, key, value)
     })
 }

@@ -346,3 +346,42 @@ fn each_trace_of_a_download_has_its_own_processes() {
     let bare = one_span(Format::JaegerUiJson, bare.as_bytes());
     assert_eq!(bare, expected("c", "three"));
 }
+
+#[test]
+fn tags_as_fields_of_elasticsearch_are_tags() {
+    let stored = |member: &str, of: fn(Value) -> Value| {
+        let tags = of(json!({"error": true, "http.status_code": 503, "span.kind": "server"}));
+        let process = json!({"serviceName": "billing", member: of(json!({"host.name": "a"}))});
+        let trace =
+            json!({"spans": [{"traceID": "1", "spanID": "2", member: tags, "process": process}]});
+        one_span(Format::JaegerUiJson, trace.to_string().as_bytes())
+    };
+    let listed = stored("tags", |tags| {
+        tags.as_object()
+            .unwrap()
+            .iter()
+            .map(|(key, value)| json!({"key": key, "value": value}))
+            .collect()
+    });
+    assert_eq!(listed["resource"]["host.name"], "a");
+    assert_eq!(
+        stored("tag", |tags| tags
+            .to_string()
+            .replace('.', "@")
+            .parse()
+            .unwrap()),
+        listed
+    );
+}
+
+#[test]
+fn the_current_name_of_the_http_status_fails_a_span_too() {
+    let [mut older, current] = ["http.status_code", "http.response.status_code"].map(|key| {
+        one_span(
+            Format::JaegerUiJson,
+            &tagged(json!({key: 503})).encode(Format::JaegerUiJson),
+        )
+    });
+    older["attributes"] = current["attributes"].clone();
+    assert_eq!(older, current);
+}

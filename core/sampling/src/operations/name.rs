@@ -1,6 +1,7 @@
 //! Which text names the operation of a span.
 
 use vivace_model::{Owner, StringId, ValueType, View};
+use vivace_semconv::keys;
 
 use crate::operations::mask;
 
@@ -18,6 +19,25 @@ pub enum Source {
     PeerService = 3,
     ServerAddress = 4,
     NetPeerName = 5,
+    ServicePeerName = 6,
+    ServerServiceName = 7,
+}
+
+impl Source {
+    /// Returns the key of the span attribute, or None for the span's name.
+    #[inline]
+    pub(crate) fn attribute(self) -> Option<&'static str> {
+        Some(match self {
+            Self::Name => return None,
+            Self::HttpRoute => "http.route",
+            Self::UrlTemplate => "url.template",
+            Self::PeerService => keys::PEER_SERVICE,
+            Self::ServerAddress => keys::SERVER_ADDRESS,
+            Self::NetPeerName => keys::NET_PEER_NAME,
+            Self::ServicePeerName => keys::SERVICE_PEER_NAME,
+            Self::ServerServiceName => keys::SERVER_SERVICE_NAME,
+        })
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -91,18 +111,23 @@ pub(crate) fn target(
         return None;
     }
     let takes_host = form == Form::Method && kind == KIND_CLIENT;
-    let mut host = None;
+    // The newer names of `peer.service` come last, so that operations keep their names and baselines.
+    let (mut host, mut service) = (None, None);
     for (key, value) in texts(view, Owner::Span, row) {
-        match key {
-            b"http.route" => return Some((Source::HttpRoute, value)),
-            b"url.template" => return Some((Source::UrlTemplate, value)),
-            b"peer.service" if takes_host => host = Some((Source::PeerService, value)),
-            b"server.address" if takes_host => host = host.or(Some((Source::ServerAddress, value))),
-            b"net.peer.name" if takes_host => host = host.or(Some((Source::NetPeerName, value))),
-            _ => {}
+        let is =
+            |source: Source| (source.attribute()?.as_bytes() == key).then_some((source, value));
+        if let route @ Some(_) = is(Source::HttpRoute).or(is(Source::UrlTemplate)) {
+            return route;
+        }
+        if takes_host {
+            let address = is(Source::ServerAddress).or(is(Source::NetPeerName));
+            host = is(Source::PeerService).or(host).or(address);
+            service = is(Source::ServicePeerName)
+                .or(service)
+                .or(is(Source::ServerServiceName));
         }
     }
-    host
+    host.or(service)
 }
 
 /// The attributes of a span or resource whose values are strings, and not empty.

@@ -1,7 +1,7 @@
 //! The way back from an operation to its spans.
 
 use crate::operations::Operation;
-use crate::operations::name::{MAX_NAME_BYTES, Parts, Source};
+use crate::operations::name::{MAX_NAME_BYTES, Parts};
 
 impl Operation {
     /// Conditions for the inside of a TraceQL span filter.
@@ -12,21 +12,14 @@ impl Operation {
         }
         conditions.push(format!("kind = {}", self.kind_name()));
         let parts = Parts::of(&self.name);
-        let attribute = match self.source {
-            Source::Name => None,
-            Source::HttpRoute => Some("span.http.route"),
-            Source::UrlTemplate => Some("span.url.template"),
-            Source::PeerService => Some("span.peer.service"),
-            Source::ServerAddress => Some("span.server.address"),
-            Source::NetPeerName => Some("span.net.peer.name"),
-        };
+        let attribute = self.source.attribute();
         if !parts.method.is_empty() && (attribute.is_some() || parts.rest.is_empty()) {
             let any = if attribute.is_some() { ".*" } else { "" };
             conditions.push(format!("name =~ \"(HTTP )?{}{any}\"", parts.method));
         } else if attribute.is_none() {
             conditions.push(condition("name", &self.name));
         }
-        conditions.extend(attribute.map(|field| condition(field, parts.rest)));
+        conditions.extend(attribute.map(|key| condition(&format!("span.{key}"), parts.rest)));
         conditions.join(" && ")
     }
 }

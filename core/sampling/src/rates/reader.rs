@@ -13,7 +13,7 @@ const KIND_SERVER: u8 = 2;
 const KIND_CONSUMER: u8 = 5;
 
 /// Part of the label of an inbound span.
-const STATUS_CODES: [&str; 2] = ["http.response.status_code", "http.status_code"];
+const STATUS_CODES: [&str; 2] = vivace_semconv::keys::HTTP_STATUS;
 
 /// Scratch space for one batch at a time, of any tenant.
 #[derive(Default)]

@@ -12,6 +12,7 @@ mod locate;
 mod rejected;
 mod resource;
 mod span;
+mod truncate;
 mod values;
 mod wire;
 
@@ -53,6 +54,8 @@ pub struct Scanned {
     pub rejected: Rejected,
     /// Attribute keys and values that were cut.
     pub truncated: Truncated,
+    /// The first few distinct keys of those attributes, shortened for a log line.
+    pub truncated_keys: Vec<String>,
     /// Texts that were not UTF-8; U+FFFD stands where they were wrong.
     pub repaired_utf8: u64,
     /// Attribute values (also elements of lists) of a kind that this version of OTLP does not have, or nested too deeply,
@@ -135,6 +138,8 @@ impl Scanner {
             max_attribute_bytes: 0,
             key_limits: KeyLimits::default(),
             uncut_value_bytes: 0,
+            joined_ends: Vec::new(),
+            truncated_keys: Vec::new(),
             counts: Counts::default(),
             is_reordered: false,
             forced: None,
@@ -234,6 +239,7 @@ impl Scanner {
         let scanned = self.try_run(request, router, pause).await;
         self.layout.clear();
         self.sink.builder.clear();
+        self.sink.joined_ends = Vec::new();
         scanned
     }
 
@@ -247,6 +253,7 @@ impl Scanner {
         self.layout.request(request, router)?;
         self.layout.spans.sort_unstable();
         self.sink.counts = Counts::default();
+        self.sink.truncated_keys.clear();
         self.sink.is_reordered = false;
         let mut run = Run {
             request,
@@ -267,6 +274,7 @@ impl Scanner {
         scanned.spans = (self.layout.spans.len() + self.layout.bad_spans.len()) as u64;
         scanned.rejected = rejections.finish(request);
         scanned.truncated = self.sink.counts.truncated;
+        scanned.truncated_keys = std::mem::take(&mut self.sink.truncated_keys);
         scanned.repaired_utf8 = self.sink.counts.repaired_utf8;
         scanned.unreadable_values = self.sink.counts.unreadable_values;
         Ok(scanned)

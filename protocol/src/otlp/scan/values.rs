@@ -5,6 +5,7 @@ use vivace_model::{ListMark, Owner, SpanBatchBuilder, StringId, Value, ValueType
 
 use super::forced::WriteAttributes;
 use super::key_limits::KeyLimits;
+use super::truncate::truncate;
 use super::wire::{Reader, Result};
 
 /// Keys and values cut to `max_attribute_bytes`, by the owner of the attribute.
@@ -60,6 +61,9 @@ pub(super) struct Sink {
     pub(super) key_limits: KeyLimits,
     /// No limit cuts a value of this size, whatever its key.
     pub(super) uncut_value_bytes: usize,
+    /// A buffer for the two ends of a truncated stack trace.
+    pub(super) joined_ends: Vec<u8>,
+    pub(super) truncated_keys: Vec<String>,
     pub(super) counts: Counts,
     /// A span had an id or its start behind an attribute, where `Layout` looks only when it is told to.
     pub(super) is_reordered: bool,
@@ -144,24 +148,34 @@ impl Sink {
     fn changed_text(&mut self, key: Option<&[u8]>, text: &[u8], owner: Owner) -> StringId {
         let max = key.and_then(|key| self.key_limits.of(key));
         let max = max.unwrap_or(self.max_attribute_bytes);
-        let mut end = text.len().min(max);
-        let is_long = end < text.len();
-        if is_long {
-            // Back to the border of a character; a character has at most three more bytes after its first.
-            let first = end.saturating_sub(3);
-            let border = (first..=end).rev().find(|&at| text[at] & 0xc0 != 0x80);
-            end = border.unwrap_or(end);
+        let kept = truncate(key, text, max, &mut self.joined_ends);
+        let mut is_cut = text.len() > max;
+        let id = match self.builder.intern_utf8(kept) {
+            Some(id) => id,
+            None => {
+                self.counts.repaired_utf8 += 1;
+                // U+FFFD may be longer than what it stands for.
+                let repaired = String::from_utf8_lossy(kept).into_owned();
+                is_cut |= repaired.len() > max;
+                let kept = truncate(key, repaired.as_bytes(), max, &mut self.joined_ends);
+                self.builder.intern_lossy(kept).0
+            }
+        };
+        if is_cut {
+            *self.counts.truncated.of(owner) += 1;
+            self.note_truncated_key(key.unwrap_or(text));
         }
-        if let Some(id) = self.builder.intern_utf8(&text[..end]) {
-            *self.counts.truncated.of(owner) += u64::from(is_long);
-            return id;
+        id
+    }
+
+    fn note_truncated_key(&mut self, key: &[u8]) {
+        const MAX_KEYS: usize = 8;
+        const MAX_KEY_BYTES: usize = 100;
+        let key = String::from_utf8_lossy(&key[..key.len().min(MAX_KEY_BYTES)]);
+        let keys = &mut self.truncated_keys;
+        if keys.len() < MAX_KEYS && !keys.iter().any(|known| *known == key) {
+            keys.push(key.into_owned());
         }
-        self.counts.repaired_utf8 += 1;
-        // U+FFFD may be longer than what it stands for.
-        let repaired = String::from_utf8_lossy(&text[..end]);
-        let cut = repaired.floor_char_boundary(max);
-        *self.counts.truncated.of(owner) += u64::from(is_long || cut < repaired.len());
-        self.builder.intern(&repaired[..cut])
     }
 
     /// Adds a KeyValue to its owner.

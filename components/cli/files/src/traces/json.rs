@@ -238,7 +238,9 @@ impl Parser<'_, '_> {
                     parser.resource_spans(&Marks::new(start), index - 1, is_download)
                 })
             }
-            b"\"trace\"" | b"\"result\"" | b"\"data\"" if matches!(next, Some(b'{' | b'[')) => {
+            b"\"trace\"" | b"\"result\"" | b"\"data\"" | b"\"hits\"" | b"\"_source\""
+                if matches!(next, Some(b'{' | b'[')) =>
+            {
                 shape.is_wrapper = true;
                 self.document(depth + 1)
             }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { isRequest } from '../overview/scope'
+import { mayBeRequest } from '../overview/scope'
 import { readSides } from './sides'
 
 const range = { start: 1_000_000, end: 1_000_600 }
@@ -23,8 +23,8 @@ test('a box stands against the other requests of the range', () => {
   expect(readSides({ q: '{ .a = 1 }', box: `1000300-1000620-${2 ** 30}-0`, baseline: '1d' }, range)).toEqual({
     start: 1_000_300,
     end: 1_000_600,
-    q: `{ (.a = 1 && ${isRequest()}) && duration > 1.07s }`,
-    baselineQ: `{ .a = 1 && ${isRequest()} }`,
+    q: `{ (.a = 1 && ${mayBeRequest()}) && duration > 1.07s }`,
+    baselineQ: `{ .a = 1 && ${mayBeRequest()} }`,
     baselineStart: range.start,
     baselineEnd: range.end,
   })

@@ -11,6 +11,8 @@ import {
 } from '../api/metrics'
 import { isPipeline, metricsQuery, narrow, splitQuery, spansQuery } from '../query'
 import type { Range } from '../range'
+import { ofSpan } from '../semconv/conditions'
+import { HTTP_STATUS, RPC_STATUS } from '../semconv/table'
 import { quote } from '../traceql'
 import { commonTemplate, template, templatePattern, type Part } from './template'
 
@@ -24,7 +26,7 @@ const MAX_PAGES = 3
 const EXCLUDED = 5
 /** Not all of a group's spans: they are counted by two queries, between which spans arrive. */
 const ECHO_SHARE = 0.9
-const CODES = ['span.http.response.status_code', 'span.http.status_code', 'span.rpc.grpc.status_code']
+const [HTTP_CODES, RPC_CODES] = [ofSpan(HTTP_STATUS), ofSpan(RPC_STATUS)]
 
 /** Failed spans with the same exception type and message template; without an exception, the same status message. */
 export interface ErrorGroup {
@@ -194,32 +196,38 @@ export async function loadTrend(
   range: Range,
   signal: AbortSignal,
 ): Promise<Trend> {
-  const count = (condition: string): Promise<Chart> =>
+  const count = (condition: string, codes: string[] = HTTP_CODES): Promise<Chart> =>
     rangeQuery(
       metricsQuery(
         groupQuery(query, group),
         condition,
-        `count_over_time()${byClause([TYPE, ...(group.operation === undefined ? [] : CODES)])}`,
+        `count_over_time()${byClause([TYPE, ...(group.operation === undefined ? [] : codes)])}`,
       ),
       range,
       signal,
       { unfinished: true },
     )
-  const [{ times, step, series }, others] = await Promise.all([
+  const [{ times, step, series }, others, ofRpc] = await Promise.all([
     count(''),
     untyped && !group.exception ? count(`${TYPE} = nil && ${MESSAGE} != nil`) : undefined,
+    // A query takes five fields.
+    group.operation === undefined ? undefined : count('', RPC_CODES),
   ])
-  const own = series.filter(({ labels }) => group.exception || !label(labels, TYPE))
+  const isOwn = ({ labels }: Series): boolean => group.exception || !label(labels, TYPE)
+  const own = series.filter(isOwn)
   const total = (list: Series[], i: number): number => sum(list.map(({ values }) => values[i] ?? 0))
   const counts = times.map((_, i) => Math.max(0, total(own, i) - total(others?.series ?? [], i)))
   const first = counts.findIndex((count) => count > 0)
-  const codes = own
+  const codes = [...own, ...(ofRpc?.series.filter(isOwn) ?? [])]
     .filter(({ values }) => sum(values) > 0)
     .sort((a, b) => sum(b.values) - sum(a.values))
     .flatMap(({ labels }) =>
-      CODES.filter((key) => label(labels, key)).map(
-        (key) => `${key.includes('grpc') ? 'gRPC status' : 'HTTP'} ${labels[key]}`,
-      ),
+      [...HTTP_CODES, ...RPC_CODES]
+        .filter((key) => label(labels, key))
+        .map(
+          (key) =>
+            `${key.includes('grpc') ? 'gRPC status' : RPC_CODES.includes(key) ? 'RPC status' : 'HTTP'} ${labels[key]}`,
+        ),
     )
   return {
     counts,

@@ -7,24 +7,18 @@ import type { Labels } from '../api/metrics'
 import { search, type FoundSpan, type FoundTrace } from '../api/search'
 import { isPipeline, splitQuery } from '../query'
 import type { Range } from '../range'
+import { DATABASE, HANDLERS, ofSpan, unset } from '../semconv/conditions'
+import { CALLEE, HOST, MESSAGING_DESTINATION, MESSAGING_SYSTEM, URL as URLS } from '../semconv/table'
 import { quote } from '../traceql'
 import type { Stats } from './stats'
 import { loadWeights } from './weights'
 
 export const SERVICE = 'resource.service.name'
-export const ADDRESS = 'span.server.address'
-export const OLD_ADDRESS = 'span.net.peer.name'
-/** Attributes that name the target of a call. The second pair counts for spans that have neither of the first. */
-export const TARGETS = [
-  ['span.peer.service', ADDRESS],
-  ['span.service.peer.name', OLD_ADDRESS],
-]
-/** Older HTTP instrumentation names the target in the URL only, which metrics cannot group by host. */
-const URL_KEY = 'http.url'
-/** Spans that call another service, as opposed to a database or a queue. */
-export const CALLS =
-  '(kind = client || kind = producer) && span.db.system = nil && span.db.system.name = nil && span.messaging.system = nil'
-export const HANDLERS = '(kind = server || kind = consumer)'
+/** Attributes that name the target of a call. The second list counts for spans that have none of the first. */
+export const TARGETS = [ofSpan(CALLEE), ofSpan(HOST)]
+export const OUTGOING = '(kind = client || kind = producer)'
+/** Spans that may call another service, as opposed to a database or a messaging system. */
+export const CALLS = [OUTGOING, ...unset([...DATABASE, ...ofSpan(MESSAGING_SYSTEM)])].join(' && ')
 
 /** One call of the sample that a span answers, or whose URL tells where it leads. */
 export interface Answer {
@@ -32,11 +26,13 @@ export interface Answer {
   callee: string | undefined
   /** Host and port of the URL, for a call that names no other target. */
   host?: string | undefined
+  /** For a producer: its destination, or else its target or name if a consumer answers it. */
+  queue?: string | undefined
   failed: boolean
   weight: number
 }
 
-/** Calls of one service to the same peer and address or, if they name neither, with the same span name. */
+/** Calls of one service to the same peer or address or, if they name neither, with the same span name. */
 export interface Call {
   labels: Labels
   stats: Stats
@@ -67,8 +63,21 @@ export const targetOf = ({ labels }: Call): string | undefined =>
     .map((attribute) => labels[attribute])
     .find(isSet)
 
-function hostOf(call: Call, { values }: FoundSpan): string | undefined {
-  const url = values.get(URL_KEY) ?? ''
+export const firstValue = ({ values }: FoundSpan, keys: string[]): string | undefined =>
+  keys.map((key) => values.get(key) || undefined).find(isSet)
+
+function queueOf({ call, span }: Client, handler: FoundSpan | undefined): string | undefined {
+  if (span.values.get('kind') !== 'producer') return undefined
+  const isConsumed = handler?.values.get('kind') === 'consumer'
+  const fallback = isConsumed
+    ? (firstValue(handler, MESSAGING_DESTINATION) ?? targetOf(call) ?? span.name)
+    : undefined
+  return firstValue(span, MESSAGING_DESTINATION) ?? fallback
+}
+
+/** Some HTTP instrumentation names the target in the URL only, which metrics cannot group by host. */
+function hostOf(call: Call, span: FoundSpan): string | undefined {
+  const url = firstValue(span, URLS) ?? ''
   return (targetOf(call) === undefined && URL.canParse(url) && new URL(url).host) || undefined
 }
 
@@ -112,19 +121,19 @@ function readTrace({ spans }: FoundTrace, calls: Map<string, Call>): Observed[] 
   }
   const observed = new Map<Call, Observed>()
   const unanswered = new Set(clients.values())
-  const note = ({ call, span }: Client, callee: string | undefined): void => {
-    const host = hostOf(call, span)
-    if (callee === undefined && host === undefined) return
+  const note = ({ call, span }: Client, handler: FoundSpan | undefined): void => {
+    const [callee, host, queue] = [handler?.service, hostOf(call, span), queueOf({ call, span }, handler)]
+    if ((callee ?? host ?? queue) === undefined) return
     const entry = observed.get(call) ?? { call, span: span.id, answers: [] }
     observed.set(call, entry)
-    entry.answers.push({ callee, host, failed: span.error, weight: 1 })
+    entry.answers.push({ callee, host, queue, failed: span.error, weight: 1 })
   }
-  for (const { id, service, values } of handlers) {
+  for (const handler of handlers) {
     // Zipkin gives both sides of a call the same span id.
-    const client = clients.get(id) ?? clients.get(values.get('span:parentID') ?? '')
+    const client = clients.get(handler.id) ?? clients.get(handler.values.get('span:parentID') ?? '')
     if (!client) continue
     unanswered.delete(client)
-    note(client, service)
+    note(client, handler)
   }
   for (const client of unanswered) note(client, undefined)
   return [...observed.values()]
@@ -175,7 +184,7 @@ export async function sampleCallees(
       {
         limit: TRACES,
         spansPerSet: SPANS_PER_SERVICE,
-        columns: ['kind', 'span:parentID', `span.${URL_KEY}`, ...TARGETS.flat()],
+        columns: ['kind', 'span:parentID', ...ofSpan([...URLS, ...MESSAGING_DESTINATION]), ...TARGETS.flat()],
       },
       signal,
     )

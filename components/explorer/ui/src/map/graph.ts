@@ -40,8 +40,8 @@ export class Graph {
     return node
   }
 
-  connects(from: MapNode, to: MapNode): boolean {
-    return this.edges.has(edgeKey(from, to))
+  edge(from: MapNode, to: MapNode): Edge | undefined {
+    return this.edges.get(edgeKey(from, to))
   }
 
   connect(from: MapNode, to: MapNode, stats: Stats, condition: string, estimated = false): void {

@@ -1,15 +1,14 @@
-import { loadQuantiles } from '../api/figures'
+import { loadCounts, loadQuantiles } from '../api/figures'
 import { loadActivity, timeOf, type Activity } from '../overview/activity'
-import { isRequest } from '../overview/scope'
+import { loadRequests } from '../overview/survey'
 import { inMatchingTraces } from '../query'
 import { lengthOf, type Range } from '../range'
+import { hasAny, unset } from '../semconv/conditions'
 import {
-  ADDRESS,
   callCondition,
   CALLS,
   isSet,
-  labelCondition,
-  OLD_ADDRESS,
+  OUTGOING,
   sampleCallees,
   SERVICE,
   targetOf,
@@ -17,9 +16,11 @@ import {
   type Answer,
   type Call,
 } from './callees'
+import { findDuplicateQueries, type DuplicateQueries } from './duplicates'
 import { byImportance, edgeCondition, Graph, MAX_CONDITIONS, type MapNode } from './graph'
+import { addSource, POLLS, SOURCES, type Measure } from './sources'
 import { splitByCallee } from './split'
-import { addStats, loadStats, type Group } from './stats'
+import { addStats, loadStats, withQuantiles, type Stats } from './stats'
 
 export interface ServiceMap {
   graph: Graph
@@ -28,97 +29,60 @@ export interface ServiceMap {
   sampledTraces: number
   /** By service, the calls that are not drawn: no span answers them in the sample, and they name no peer. */
   unknownCalls: Map<string, number>
-}
-
-/** Spans that talk to a database or a queue. The target is named by the first of `names` that a span has. */
-interface Source {
-  kind: 'database' | 'queue'
-  condition: string
-  system: string
-  names: string[]
-  /** The data flows to the service. */
-  incoming?: boolean
-  /** Counts only where no other source has made the edge. */
-  fallback?: boolean
-}
-
-const DESTINATIONS = ['span.messaging.destination.name', 'span.messaging.destination']
-const MESSAGING = 'span.messaging.system'
-/** The semantic conventions have renamed most of these attributes; both forms are in use. */
-const SOURCES: Source[] = [
-  {
-    kind: 'database',
-    condition: 'kind = client',
-    system: 'span.db.system.name',
-    names: [ADDRESS, 'span.db.namespace'],
-  },
-  {
-    kind: 'database',
-    condition: 'kind = client && span.db.system.name = nil',
-    system: 'span.db.system',
-    names: [ADDRESS, OLD_ADDRESS, 'span.db.name'],
-  },
-  { kind: 'queue', condition: 'kind = producer', system: MESSAGING, names: DESTINATIONS },
-  { kind: 'queue', condition: 'kind = consumer', system: MESSAGING, names: DESTINATIONS, incoming: true },
-]
-/** A service that polls may have no consumer spans. If it has both, each message would count twice. */
-const POLLS: Source = {
-  kind: 'queue',
-  condition:
-    'kind = client && (span.messaging.operation.type = "receive" || span.messaging.operation = "receive")',
-  system: MESSAGING,
-  names: DESTINATIONS,
-  incoming: true,
-  fallback: true,
-}
-
-type Measure = (condition: string, by: string[]) => Promise<Group[]>
-
-const unset = (attributes: string[]): string[] => attributes.map((attribute) => `${attribute} = nil`)
-
-/** A query takes one name at a time. The next one is asked for only if some spans lack this one. */
-async function addSource(graph: Graph, source: Source, measure: Measure): Promise<void> {
-  for (const [i, name] of source.names.entries()) {
-    const condition = [source.condition, ...unset(source.names.slice(0, i))].join(' && ')
-    const by = [SERVICE, source.system, name]
-    const groups = await measure(`${condition} && ${source.system} != nil`, by)
-    const named = groups.filter(({ labels }) => isSet(labels[name]) || i === source.names.length - 1)
-    for (const { labels, stats } of named) {
-      const [system = '', own] = [labels[source.system], labels[name]]
-      const service = graph.node('service', labels[SERVICE] ?? '')
-      const target = graph.node(source.kind, isSet(own) ? own : system, system)
-      const [from, to] = source.incoming ? [target, service] : [service, target]
-      if (source.fallback && graph.connects(from, to)) continue
-      graph.connect(from, to, stats, `${condition} && ${labelCondition(labels, by)}`)
-    }
-    if (named.length === groups.length) return
-  }
+  duplicateQueries: DuplicateQueries[]
 }
 
 async function loadCalls(measure: Measure): Promise<Call[]> {
   const groups = await Promise.all([
-    ...TARGETS.map((pair, i) => {
-      const named = `(${pair.map((attribute) => `${attribute} != nil`).join(' || ')})`
-      return measure([CALLS, ...unset(TARGETS.slice(0, i).flat()), named].join(' && '), [SERVICE, ...pair])
-    }),
+    ...TARGETS.map((names, i) =>
+      measure([CALLS, ...unset(TARGETS.slice(0, i).flat()), hasAny(names)].join(' && '), [SERVICE, ...names]),
+    ),
     measure([CALLS, ...unset(TARGETS.flat())].join(' && '), [SERVICE, 'name']),
   ])
   return groups.flat().map((group) => ({ ...group, answers: [], sampled: false }))
 }
 
+/** Draws a queue between a producer without a messaging system and its consumers, as far as their own attributes have not. */
+function addQueues(graph: Graph, from: MapNode, call: Call, condition: string): void {
+  const connect = (source: MapNode, target: MapNode, stats: Stats, estimated: boolean): void => {
+    // Only the conditions of calls begin that way.
+    const isMeasured = graph.edge(source, target)?.conditions.some((known) => !known.startsWith(OUTGOING))
+    if (!isMeasured) graph.connect(source, target, stats, condition, estimated)
+  }
+  const { answers } = call
+  const queues = splitByCallee(
+    call.stats,
+    answers.map((answer) => ({ ...answer, callee: answer.queue ?? '' })),
+  )
+  for (const [name, stats] of queues) {
+    const queue = graph.node('queue', name)
+    connect(from, queue, stats, queues.size > 1)
+    const consumers = splitByCallee(
+      stats,
+      answers.filter((answer) => answer.queue === name && answer.callee !== undefined),
+    )
+    for (const [service = '', part] of consumers) connect(queue, graph.node('service', service), part, true)
+  }
+}
+
 /** Adds the edges of a call. False if nothing tells where it leads. */
 export function addCall(graph: Graph, call: Call): boolean {
   const from = graph.node('service', call.labels[SERVICE] ?? '')
-  // Calls that are known by their name leave out those of the same name that have a target.
-  const untargeted = targetOf(call) === undefined ? unset(TARGETS.flat()) : []
-  const condition = ['(kind = client || kind = producer)', callCondition(call), ...untargeted].join(' && ')
+  // Calls that are known by their name or address leave out those that have a better target.
+  const known = TARGETS.findIndex((names) => names.some((name) => isSet(call.labels[name])))
+  const better = TARGETS.slice(0, known < 0 ? undefined : known).flat()
+  const condition = [OUTGOING, callCondition(call), ...unset(better)].join(' && ')
+  if (call.answers.length > 0 && call.answers.every(({ queue }) => queue !== undefined)) {
+    addQueues(graph, from, call, condition)
+    return true
+  }
   const peerNode = (name: string): MapNode =>
     graph.nodes.get(`service:${name}`) ?? graph.node('external', name)
   // A service that answers some calls to a host is also the target of those that it misses.
   const served = new Map(
     call.answers.flatMap(({ host, callee }) => (callee === undefined ? [] : [[host, callee]])),
   )
-  const nodeOf = ({ host = '', callee = served.get(host) }: Answer): MapNode =>
+  const nodeOf = ({ queue = '', host = queue, callee = served.get(host) }: Answer): MapNode =>
     callee === undefined ? peerNode(host.replace(/:\d+$/, '')) : graph.node('service', callee)
   const parts = splitByCallee(
     call.stats,
@@ -164,14 +128,20 @@ export async function loadMap(
   const measure: Measure = (condition, by) => loadStats(inMatchingTraces(query, condition), by, range, signal)
   const [calls, services, activity] = await Promise.all([
     loadCalls(measure),
-    measure(isRequest(), [SERVICE]),
+    loadRequests((condition) =>
+      loadCounts(inMatchingTraces(query, condition), [SERVICE], range, signal),
+    ).then(([counts, condition]) =>
+      withQuantiles(counts, inMatchingTraces(query, condition), [SERVICE], range, signal),
+    ),
     loadActivity(inMatchingTraces(query, 'true'), range, signal),
     ...SOURCES.map((source) => addSource(graph, source, measure)),
   ])
   for (const { labels, stats } of services)
     addStats(graph.node('service', labels[SERVICE] ?? '').stats, stats)
-  const [sampledTraces] = await Promise.all([
+  const hasDatabase = [...graph.nodes.values()].some(({ kind }) => kind === 'database')
+  const [sampledTraces, duplicateQueries] = await Promise.all([
     sampleCallees(query, calls, weighted, range, signal),
+    hasDatabase ? findDuplicateQueries(query, range, signal) : [],
     addSource(graph, POLLS, measure),
   ])
   const unknownCalls = new Map<string, number>()
@@ -181,5 +151,5 @@ export async function loadMap(
   }
   await measureMerged(graph, query, range, signal)
   graph.setTimes((service) => lengthOf(timeOf(activity, service)))
-  return { graph, activity, sampledTraces, unknownCalls }
+  return { graph, activity, sampledTraces, unknownCalls, duplicateQueries }
 }

@@ -1,4 +1,4 @@
-import { loadCounts, loadQuantiles } from '../api/figures'
+import { loadCounts, loadQuantiles, type Counted } from '../api/figures'
 import type { Labels } from '../api/metrics'
 import type { Range } from '../range'
 
@@ -26,14 +26,24 @@ export function addStats(total: Stats, more: Stats): void {
   total.p95 = Math.max(total.p95, more.p95)
 }
 
-/** Count, errors and p95 of the query's spans, grouped by at most three attributes. */
+/** Count, errors and p95 of the query's spans, grouped by at most four attributes. */
 export async function loadStats(
   query: string,
   by: string[],
   range: Range,
   signal: AbortSignal,
 ): Promise<Group[]> {
-  const groups = await loadCounts(query, by, range, signal)
+  return withQuantiles(await loadCounts(query, by, range, signal), query, by, range, signal)
+}
+
+/** The same for groups that are counted already. */
+export async function withQuantiles(
+  groups: Counted[],
+  query: string,
+  by: string[],
+  range: Range,
+  signal: AbortSignal,
+): Promise<Group[]> {
   if (groups.length === 0) return []
   const quantile = await loadQuantiles(query, [0.95], by, range, signal)
   return groups.map(({ key, labels, count, errors }) => ({

@@ -3,15 +3,20 @@ import { aligned, metricsRange } from '../api/metrics'
 import { addCondition, isWeighted, readsSample, spansQuery, type Condition } from '../query'
 import { currentRange, isRelative, refreshes } from '../range'
 import { change, route } from '../route'
+import { DATABASE, HANDLERS, unset } from '../semconv/conditions'
 import { restricted, sampled } from '../tenants'
 import { quote } from '../traceql'
 
-/**
- * The condition for a request: a span in which a service answers a call or takes a message, or a root, as of a job. Rollups
- * know roots by their nested set, which under a label policy would have to be computed for every trace.
- */
+/** Rollups know roots by their nested set, which under a label policy would have to be computed for every trace. */
+export const isRoot = (): string =>
+  restricted.value ? 'span:parentID = "0000000000000000"' : 'nestedSetParent < 0'
+
+/** The condition for a request: a span in which a service answers a call or takes a message, or a root other than a database command. */
 export const isRequest = (): string =>
-  `(kind = server || kind = consumer || ${restricted.value ? 'span:parentID = "0000000000000000"' : 'nestedSetParent < 0'})`
+  `(${HANDLERS} || (${isRoot()} && (kind != client || (${unset(DATABASE).join(' && ')}))))`
+
+/** Requests and lone database commands. It reads no attribute, so rollups can answer it. */
+export const mayBeRequest = (): string => `(${HANDLERS} || ${isRoot()})`
 
 /** What the views with metrics look at: the filter and its time. */
 export const scope = computed(() => {

@@ -4,10 +4,13 @@ import { stepFor, storedSpans, sum } from '../api/metrics'
 import { withTypedError } from '../api/search'
 import { spansQuery } from '../query'
 import { lengthOf, type Range } from '../range'
+import { DATABASE_CALLS, HANDLERS } from '../semconv/conditions'
+import { REQUEST_KINDS } from '../semconv/table'
 import { distinguish } from '../service-colour'
+import { quote } from '../traceql'
 import { fitted, loadActivity, type Activity } from './activity'
 import { busiest, failing, SERVICE } from './groups'
-import { isRequest, type Scope } from './scope'
+import { isRequest, isRoot, mayBeRequest, type Scope } from './scope'
 
 export interface Survey {
   /** Differs from that of every other survey. */
@@ -31,22 +34,51 @@ export interface Survey {
 
 let surveys = 0
 
+/** Services that one condition names: more would exceed the URL limit of common proxies. */
+const MAX_COMMAND_SERVICES = 20
+
 /** Where no root of another kind exists, a plain condition selects the same requests, and is faster. */
-export function requestCondition(services: Pick<Counted, 'kinds'>[]): string {
+export function requestCondition(
+  services: Pick<Counted, 'kinds'>[],
+  hasLoneCommands: boolean = false,
+): string {
   const kinds = [...new Set(services.flatMap((service) => [...service.kinds]))].sort()
-  if (kinds.some((kind) => kind !== 'server' && kind !== 'consumer')) return isRequest()
-  return kinds.length === 1 ? `kind = ${kinds[0]}` : '(kind = server || kind = consumer)'
+  if (kinds.some((kind) => !REQUEST_KINDS.includes(kind)))
+    return hasLoneCommands ? isRequest() : mayBeRequest()
+  return kinds.length === 1 ? `kind = ${kinds[0]}` : `(${HANDLERS})`
+}
+
+/** Counts requests by service, and returns the cheapest condition that selects them. */
+export async function loadRequests(
+  count: (condition: string) => Promise<Counted[]>,
+): Promise<[services: Counted[], condition: string]> {
+  const candidates = await count(mayBeRequest())
+  const hasLoneCommands =
+    candidates.some(({ kinds }) => kinds.has('client')) &&
+    (await count(`${isRoot()} && ${DATABASE_CALLS}`)).length > 0
+  if (!hasLoneCommands) return [candidates, requestCondition(candidates)]
+  const services = await count(isRequest())
+  const condition = requestCondition(services, true)
+  // A service that has nothing but database commands is judged by them.
+  const serving = new Set(services.map(({ key }) => key))
+  const others = candidates.filter(({ key }) => !serving.has(key)).slice(0, MAX_COMMAND_SERVICES)
+  if (others.length === 0) return [services, condition]
+  const named = others.map(({ labels }) => `${SERVICE} = ${quote(labels[SERVICE] ?? '')}`).join(' || ')
+  return [
+    [...services, ...others].sort((a, b) => b.count - a.count),
+    `(${condition} || (${isRoot()} && (${named})))`,
+  ]
 }
 
 export async function loadSurvey(scope: Scope, signal: AbortSignal): Promise<Survey> {
   const { typed, spans, range: asked, weighted } = scope
-  const [ofSpans, ofRequests, activity, stored] = await withTypedError(
+  const [ofSpans, [ofRequests, condition], activity, stored] = await withTypedError(
     typed,
     asked,
     signal,
     Promise.all([
       loadCounts(spans, [SERVICE], asked, signal),
-      loadCounts(spansQuery(spans, isRequest()), [SERVICE], asked, signal),
+      loadRequests((condition) => loadCounts(spansQuery(spans, condition), [SERVICE], asked, signal)),
       loadActivity(spans, asked, signal),
       weighted ? storedSpans(spans, asked, signal) : undefined,
     ]),
@@ -61,7 +93,7 @@ export async function loadSurvey(scope: Scope, signal: AbortSignal): Promise<Sur
   return {
     key: String(surveys++),
     spans,
-    requests: all ? spans : spansQuery(spans, requestCondition(ofRequests)),
+    requests: all ? spans : spansQuery(spans, condition),
     all,
     hasRequests: ofRequests.length > 0,
     weighted,

@@ -1,4 +1,13 @@
 // Whom client spans call. Their names often don't say: `GET`, `SELECT`.
+import {
+  CALLEE,
+  DATABASE_NAME,
+  DATABASE_SYSTEM,
+  HOST,
+  MESSAGING_DESTINATION,
+  URL,
+  URL_PATH,
+} from '../semconv/table'
 import { valueText } from './otlp'
 import type { FlatSpan } from './span'
 
@@ -6,25 +15,22 @@ const [CLIENT, PRODUCER] = [3, 4]
 /** Later client spans of a trace get none: the worker must soon be free for other requests. */
 const MAX_SPANS = 10_000
 const MAX_CHARACTERS = 200
-const PEERS = [
-  'messaging.destination.name',
-  'peer.service',
-  'server.address',
-  'net.peer.name',
-  'db.namespace',
-  'db.name',
-]
+const PEERS = [...MESSAGING_DESTINATION, ...CALLEE, ...HOST, ...DATABASE_NAME]
+
+const includes = (text: string, part: string): boolean => text.toLowerCase().includes(part.toLowerCase())
 
 function targetOf(span: FlatSpan): string {
   const first = (keys: string[]): string =>
     keys.reduce((found, key) => found || valueText(span.attribute(key)), '')
   // Without credentials and the query, which may have secrets.
-  const [, host, path = ''] =
-    /^\w+:\/\/(?:[^/?#]*@)?([^/?#]+)([^?#]*)/.exec(first(['url.full', 'http.url'])) ?? []
+  const [, host, path = ''] = /^\w+:\/\/(?:[^/?#]*@)?([^/?#]+)([^?#]*)/.exec(first(URL)) ?? []
   const peer = host ?? first(PEERS)
-  if (!peer || span.name.toLowerCase().includes(peer.toLowerCase())) return ''
+  const system = first(DATABASE_SYSTEM)
+  if (system && !includes(`${span.name} ${peer}`, system))
+    return includes(span.name, peer) ? system : `${system} ${peer}`
+  if (includes(span.name, peer)) return ''
   if (span.name.includes('/')) return peer
-  return peer + (host ? path : first(['url.path', 'http.target']).replace(/[?#].*/s, ''))
+  return peer + (host ? path : first(URL_PATH).replace(/[?#].*/s, ''))
 }
 
 /** By the span's place. */

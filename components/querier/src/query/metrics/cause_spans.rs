@@ -1,160 +1,86 @@
 //! Reads the spans of a chunk as `vivace_causes` takes them.
 
-use vivace_causes::{Name, PLACE_ATTRIBUTES, Parent, Place, Recorder, Span, THROTTLING_CODES};
+use vivace_causes::{Name, PLACE_ATTRIBUTES, Parent, Place, Recorder, Span};
 use vivace_columns::{
-    Bitmap, CellKind, Cells, Chunk, Column, Level, Shape, Tree, TreeIds, TreeSpan, elements_of,
-    known_kind,
+    Bitmap, Cells, Chunk, Column, Level, LoadError, Shape, Tree, TreeIds, TreeSpan, known_kind,
 };
 use vivace_query_metrics::adjusted_count;
 use vivace_sampling::operations::mask_ids;
+use vivace_semconv::kind::{CLIENT, PRODUCER};
 use vivace_traceql::Intrinsic;
 
-/// The span attributes that name a database, a queue or another peer without spans. The first that a span has counts.
-const PEER_ATTRIBUTES: [&str; 10] = [
-    "peer.service",
-    "messaging.destination.name",
-    "messaging.destination",
-    "server.address",
-    "db.namespace",
-    "net.peer.name",
-    "db.name",
-    "db.system.name",
-    "db.system",
-    "messaging.system",
-];
+use super::cause_peers::{PeerReader, database_columns, peer_columns, throttled};
+use super::cause_texts::{Texts, name_of};
+
+const KIND: Column = Column::Intrinsic(Intrinsic::Kind);
 const NAME: Column = Column::Intrinsic(Intrinsic::Name);
 const NUMBERS: [Column; 5] = [
     Column::TreeIds,
     Column::SpanStart,
     Column::Intrinsic(Intrinsic::Duration),
-    Column::Intrinsic(Intrinsic::Kind),
+    KIND,
     Column::Intrinsic(Intrinsic::Status),
 ];
 /// OTLP's status code.
 const ERROR: u64 = 2;
-/// OTLP's kinds client and producer.
-const OUTGOING: [u8; 2] = [3, 4];
 
 /// The attributes that are read.
 pub(in crate::query) struct SpanColumns {
     service: Column,
     place: Vec<Column>,
     peers: Vec<Column>,
-    codes: Vec<Column>,
     /// Of places only the version is read, and neither peers, codes, self times nor critical times.
     pub is_timeline: bool,
 }
 
 impl SpanColumns {
     pub fn new(is_timeline: bool) -> Self {
-        let columns = |level, keys: &[&str], of_timeline: usize| {
-            let keys = keys
-                .iter()
-                .take(if is_timeline { of_timeline } else { keys.len() });
-            keys.map(|&key| Column::Attribute(level, key.into()))
-                .collect()
-        };
+        let place = PLACE_ATTRIBUTES
+            .iter()
+            .take(if is_timeline { 1 } else { usize::MAX });
         Self {
             service: Column::Attribute(Level::Resource, "service.name".into()),
-            place: columns(Level::Resource, &PLACE_ATTRIBUTES, 1),
-            peers: columns(Level::Span, &PEER_ATTRIBUTES, 0),
-            codes: columns(Level::Span, &THROTTLING_CODES.map(|(key, _)| key), 0),
+            place: place
+                .map(|&key| Column::Attribute(Level::Resource, key.into()))
+                .collect(),
+            peers: if is_timeline {
+                database_columns().into()
+            } else {
+                peer_columns()
+            },
             is_timeline,
         }
     }
 
+    /// Loads the columns for some traces.
+    pub async fn load(&self, chunk: &mut dyn Chunk, traces: &Bitmap) -> Result<(), LoadError> {
+        let (all, keep) = (self.all(), (!traces.is_full()).then_some(traces));
+        if !self.is_timeline {
+            return chunk.load(&all, keep).await;
+        }
+        chunk
+            .load(&all[..all.len() - self.peers.len()], keep)
+            .await?;
+        // Span attributes are costly, and a timeline needs them only for traces that may be lone database commands.
+        let (shape, kinds) = (chunk.shape(), chunk.cells(&KIND));
+        let is_client =
+            |row: u32| kinds.is_some_and(|kinds| kinds.bits_of(row) == u64::from(CLIENT));
+        let lone = Bitmap::from_fn(shape.traces(), |trace| {
+            traces.contains(trace) && shape.spans_of(trace).all(is_client)
+        });
+        match lone.is_empty() {
+            true => Ok(()),
+            false => chunk.load(&self.peers, Some(&lone)).await,
+        }
+    }
+
+    /// Returns all columns that may be read, those of peers last.
     pub fn all(&self) -> Vec<Column> {
         let mut all = vec![NAME, Column::TraceState, self.service.clone()];
         all.extend(NUMBERS);
-        all.extend(
-            self.place
-                .iter()
-                .chain(&self.peers)
-                .chain(&self.codes)
-                .cloned(),
-        );
+        all.extend(self.place.iter().chain(&self.peers).cloned());
         all
     }
-}
-
-/// A column of texts, each converted when it is first met.
-struct Texts<'c, T> {
-    cells: &'c Cells,
-    converted: Vec<Option<T>>,
-    /// Of a sparse column: the first cell that is not before the last owner.
-    next: usize,
-}
-
-impl<'c, T: Copy> Texts<'c, T> {
-    /// None: nobody has a value.
-    fn new(chunk: &'c dyn Chunk, column: &Column) -> Option<Self> {
-        let cells = chunk.cells(column).filter(|cells| !cells.is_empty())?;
-        Some(Self {
-            cells,
-            converted: vec![None; cells.strings.len()],
-            next: 0,
-        })
-    }
-
-    /// Quick if owners ascend.
-    #[inline]
-    fn cell_of(&mut self, owner: u32) -> Option<usize> {
-        const NEAR: usize = 16;
-        let cells = self.cells;
-        let Some(at) = &cells.at else {
-            return cells.cell_of(owner);
-        };
-        let (before, after) = at.split_at(self.next);
-        let near = after.iter().take(NEAR).position(|other| *other >= owner);
-        self.next = match near.filter(|_| before.last().is_none_or(|last| *last < owner)) {
-            Some(near) => self.next + near,
-            None => at.partition_point(|other| *other < owner),
-        };
-        (at.get(self.next) == Some(&owner)).then_some(self.next)
-    }
-
-    /// None: the owner has no text, or an empty one.
-    #[inline]
-    fn get(&mut self, owner: u32, convert: impl FnOnce(&[u8]) -> T) -> Option<T> {
-        let (cell, cells) = (self.cell_of(owner)?, self.cells);
-        let first = match (cells.kind(cell), cells.bits[cell]) {
-            (kind @ CellKind::Several, bits) => elements_of(kind, cells.array(bits)).next()?,
-            one => one,
-        };
-        let (CellKind::String, number) = first else {
-            return None;
-        };
-        let known = self.converted.get_mut(number as usize)?;
-        if known.is_none() {
-            let text = cells.strings.get(number);
-            *known = (!text.is_empty()).then(|| convert(text));
-        }
-        *known
-    }
-}
-
-#[inline]
-fn name_of(
-    texts: Option<&mut Texts<'_, Name>>,
-    owner: u32,
-    recorder: &mut Recorder,
-) -> Option<Name> {
-    texts?.get(owner, |text| recorder.name(&String::from_utf8_lossy(text)))
-}
-
-fn throttled(columns: &SpanColumns, chunk: &dyn Chunk) -> Bitmap {
-    let mut spans = Bitmap::empty(chunk.shape().spans());
-    for (column, (_, code)) in columns.codes.iter().zip(THROTTLING_CODES) {
-        let Some(cells) = chunk.cells(column) else {
-            continue;
-        };
-        for (cell, &bits) in cells.bits.iter().enumerate() {
-            if bits == code && cells.kind(cell) == CellKind::Int {
-                spans.insert(cells.at.as_ref().map_or(cell as u32, |at| at[cell]));
-            }
-        }
-    }
-    spans
 }
 
 /// It looks only at the traces that are asked for, and builds the tree of each once.
@@ -166,8 +92,8 @@ pub(in crate::query) struct SpanReader<'c> {
     weights: Option<Texts<'c, f64>>,
     services: Option<Texts<'c, Name>>,
     places: [Option<Texts<'c, Name>>; 3],
-    peers: Vec<Texts<'c, Name>>,
-    /// The spans with one of `THROTTLING_CODES`.
+    peers: PeerReader<'c>,
+    /// The spans whose status code means overload.
     throttled: Bitmap,
     /// The last resource, with its service and place.
     resource: Option<(u32, Name, Place)>,
@@ -184,8 +110,9 @@ impl<'c> SpanReader<'c> {
             cells.map_or(0, |cells| cells.strings.len())
         };
         let names: usize = columns.all().iter().map(texts).sum();
-        // A weight takes twice as much as a name.
-        (names + texts(&Column::TraceState)) * size_of::<Option<Name>>()
+        // A weight takes twice as much as a name, and a system is converted twice.
+        let systems: usize = database_columns().iter().map(texts).sum();
+        (names + systems + texts(&Column::TraceState)) * size_of::<Option<Name>>()
     }
 
     /// The columns must be loaded for the traces that will be read.
@@ -198,8 +125,12 @@ impl<'c> SpanReader<'c> {
             weights: Texts::new(chunk, &Column::TraceState),
             services: names(&columns.service),
             places: std::array::from_fn(|at| columns.place.get(at).and_then(names)),
-            peers: columns.peers.iter().filter_map(names).collect(),
-            throttled: throttled(columns, chunk),
+            peers: PeerReader::new(chunk),
+            throttled: if columns.is_timeline {
+                Bitmap::empty(chunk.shape().spans())
+            } else {
+                throttled(chunk)
+            },
             resource: None,
             tree: (!columns.is_timeline).then(Tree::default),
             masked: String::new(),
@@ -228,17 +159,18 @@ impl<'c> SpanReader<'c> {
                 parent: parent_id.checked_sub(1).map_or(Parent::Root, Parent::At),
                 start,
                 duration,
-                self_time: 0,
-                critical_time: 0,
                 service,
                 name: self.operation_of(row, recorder),
                 kind,
                 is_error: status == ERROR,
                 is_throttled: self.throttled.contains(row),
-                peer: self.peer_of(row, kind, recorder),
                 place,
                 weight: self.weight_of(row),
+                ..Span::default()
             };
+            if matches!(kind, CLIENT | PRODUCER) {
+                self.read_peer(row, span, recorder);
+            }
         }
         spans.truncate(count);
         self.add_times(spans);
@@ -295,12 +227,22 @@ impl<'c> SpanReader<'c> {
     }
 
     #[inline]
-    fn peer_of(&mut self, row: u32, kind: u8, recorder: &mut Recorder) -> Name {
-        if !OUTGOING.contains(&kind) {
-            return Name::default();
+    fn read_peer(&mut self, row: u32, span: &mut Span, recorder: &mut Recorder) {
+        let is_timeline = self.tree.is_none();
+        if is_timeline && span.parent != Parent::Root {
+            return;
         }
-        let mut peers = self.peers.iter_mut();
-        (peers.find_map(|texts| name_of(Some(texts), row, recorder))).unwrap_or_default()
+        let database = self.peers.database(row, recorder);
+        span.database = database.unwrap_or_default();
+        if is_timeline {
+            return;
+        }
+        span.peer = self.peers.peer(row, database, recorder).unwrap_or_default();
+        if database.is_some() {
+            span.scope = self
+                .peers
+                .scope_name(self.shape.scope_of_span[row as usize], recorder);
+        }
     }
 
     #[inline]

@@ -215,8 +215,7 @@ impl<'j> Summarizing<'j> {
         extents: &[Extent],
     ) -> Result<(), VisitError> {
         let columns = &self.plan.columns;
-        let keep = (!traces.is_full()).then_some(traces);
-        let loaded = chunk.load(&columns.all(), keep).await;
+        let loaded = columns.load(chunk, traces).await;
         loaded.map_err(VisitError::load)?;
         let reader_bytes = SpanReader::memory_bytes(columns, &*chunk);
         self.charge(reader_bytes)?;

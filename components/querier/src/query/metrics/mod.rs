@@ -1,6 +1,8 @@
 //! Metrics queries.
 
+mod cause_peers;
 pub(super) mod cause_spans;
+mod cause_texts;
 pub(super) mod causes;
 
 use std::ops::ControlFlow;

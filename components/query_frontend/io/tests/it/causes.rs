@@ -17,7 +17,7 @@ const STOCK: &str = "st\"o`ck\\ } || {";
 /// One operation, with two IDs.
 const RESERVE: [&str; 2] = ["GET /a.(b)[*]\n/17/\r$", "GET /a.(b)[*]\n/4711/\r$"];
 
-fn first_second() -> u64 {
+pub fn first_second() -> u64 {
     (unix_nanos() / SECOND - 3600) / 60 * 60
 }
 
@@ -105,13 +105,13 @@ fn target(first: u64, more: &str) -> String {
     )
 }
 
-fn auto(first: u64, more: &str) -> String {
+pub fn auto(first: u64, more: &str) -> String {
     let (start, end) = (first - 1000, first + 1000);
     format!("/api/causes?start={start}&end={end}&baseline=auto{more}")
 }
 
 /// Most spans of a trace lie together.
-async fn spread(store: &mut Store, tenant: &str, spans: &[Span]) {
+pub async fn spread(store: &mut Store, tenant: &str, spans: &[Span]) {
     let mut places = [
         SpanLocation::Live,
         SpanLocation::Live,
@@ -132,13 +132,13 @@ async fn spread(store: &mut Store, tenant: &str, spans: &[Span]) {
     }
 }
 
-async fn ask(server: &Server, caller: &Caller, target: &str) -> Answer {
+pub async fn ask(server: &Server, caller: &Caller, target: &str) -> Answer {
     let answer = server.ask(std::slice::from_ref(caller), target).await;
     assert_eq!(answer.0, 200, "{target}: {}", answer.2);
     answer
 }
 
-fn list(value: &Value) -> &[Value] {
+pub fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
 

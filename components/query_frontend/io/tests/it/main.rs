@@ -2,6 +2,7 @@
 
 mod cases;
 mod causes;
+mod conventions;
 mod draw;
 mod external;
 mod jaeger;

@@ -10,7 +10,7 @@ pub(super) fn take<'a>(texts: &'a Texts, tags: &mut Tags) -> Status<'a> {
     let census = number(tags.take(texts, "census.status_code"));
     let otel = number(tags.take(texts, "otel.status_code"));
     let error = tags.take(texts, "error");
-    let http = number(tags.get(texts, "http.status_code"));
+    let http = tags.http_status(texts);
     let census_message = tags.take(texts, "census.status_description");
     let census_message = census_message.or(tags.take(texts, "opencensus.status_description"));
     let otel_message = tags.take(texts, "otel.status_description");

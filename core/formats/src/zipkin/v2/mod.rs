@@ -5,6 +5,8 @@ pub mod json;
 pub mod protobuf;
 mod resource;
 
+use vivace_semconv::keys::{NETWORK_PEER_ADDRESS, SERVICE_PEER_NAME};
+
 use self::embedded::Embedded;
 use self::resource::Resources;
 use super::endpoint::{AddressBuffer, Endpoint};
@@ -122,12 +124,16 @@ impl Builder {
                 texts,
                 tags,
                 remote,
-                "network.peer.address",
+                NETWORK_PEER_ADDRESS,
                 "net.peer.port",
             );
             if !remote.name.is_empty() {
-                tags.take(texts, "service.peer.name");
-                to.string_attribute(SPAN_ATTRIBUTE, b"service.peer.name", texts.get(remote.name));
+                tags.take(texts, SERVICE_PEER_NAME);
+                to.string_attribute(
+                    SPAN_ATTRIBUTE,
+                    SERVICE_PEER_NAME.as_bytes(),
+                    texts.get(remote.name),
+                );
             }
             if span.is_start_absent {
                 tags.take(texts, ABSENT_START);

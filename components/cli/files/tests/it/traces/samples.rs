@@ -59,6 +59,9 @@ pub fn json() -> Vec<Vec<Value>> {
         vec![json!({"data": [trace(&ui)], "total": 0, "errors": null})],
         vec![trace(&ui[..1]), trace(&ui[1..])],
         stored.to_vec(),
+        vec![
+            json!({"took": 1, "hits": {"total": {"value": 2}, "hits": stored.map(|span| json!({"_id": "a", "_source": span}))}}),
+        ],
         kafka.to_vec(),
         vec![otlp[0].clone(), json!([v2[1]])],
     ]

@@ -10,6 +10,15 @@ const tags = (list: unknown): OtlpAttribute[] =>
     value: type === 'int64' ? { intValue: text(value) } : anyValue(value),
   }))
 
+/** Elasticsearch may have some tags as the fields of an object, with `@` for each dot. */
+const allTags = (owner: Fields): OtlpAttribute[] => [
+  ...tags(owner['tags']),
+  ...Object.entries(object(owner['tag'])).map(([key, value]) => ({
+    key: key.replaceAll('@', '.'),
+    value: anyValue(value),
+  })),
+]
+
 const tag = (list: OtlpAttribute[], name: string): string =>
   valueText(list.find(({ key }) => key === name)?.value)
 
@@ -22,7 +31,7 @@ function span(fields: Fields): OtlpSpan {
   }))
   const local = references.filter((reference) => reference.traceId === traceId)
   const parent = local.find(({ child }) => child) ?? local[0]
-  const all = tags(fields['tags'])
+  const all = allTags(fields)
   const code = tag(all, 'error') === 'true' ? 'ERROR' : tag(all, 'otel.status_code')
   return {
     traceId,
@@ -66,7 +75,7 @@ export function fromJaeger(trace: Fields): OtlpResourceSpans[] | null {
     resource: {
       attributes: [
         { key: 'service.name', value: anyValue(object(process)['serviceName']) },
-        ...tags(object(process)['tags']),
+        ...allTags(object(process)),
       ],
     },
     scopeSpans: [{ spans: list }],

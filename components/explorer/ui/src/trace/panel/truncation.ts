@@ -14,13 +14,13 @@ export interface Limit {
 }
 
 /**
- * The limit that a value has reached, if any. Spans do not record truncation, so the length is the only sign. The cut is
- * between characters, and may be up to three bytes early in text that is not ASCII.
+ * The limit that a value has reached, if any. A stack trace has a marker where it was cut; of other values the length is
+ * the only sign. Their cut is between characters, and may be up to three bytes early in text that is not ASCII.
  */
 export function reachedLimit({ type, value, rest }: Attribute, limits: number[]): number | undefined {
   if (type !== 'string') return undefined
   const bytes = rest?.size ?? new TextEncoder().encode(value).length
-  const slack = bytes > value.length ? 3 : 0
+  const slack = value.includes('... truncated ...') ? Infinity : bytes > value.length ? 3 : 0
   return limits.find((limit) => limit > 0 && bytes <= limit && bytes >= limit - slack)
 }
 

@@ -1,0 +1,94 @@
+//! Database spans that would distort a comparison: commands outside any request, and queries that two libraries report.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use vivace_semconv::is_request;
+
+use crate::children::Node;
+use crate::record::{Name, Parent, Span};
+use crate::summary::{CLIENT, Operation};
+use crate::sums::Sum as _;
+
+/// The kind of the root operation of a trace that is only a database command. To release 0.3 that is one more root operation.
+const LONE_COMMAND: u8 = 0x80 | CLIENT;
+
+/// Returns the operation by which a trace is grouped with others.
+#[inline]
+pub(crate) fn root_operation(root: &Span, spans: &[Span]) -> (Name, Name, u8) {
+    let is_lone = root.parent == Parent::Root
+        && !is_request(root.kind, true, root.database != Name::default())
+        && spans.iter().all(|span| span.kind == CLIENT);
+    (
+        root.service,
+        root.name,
+        if is_lone { LONE_COMMAND } else { root.kind },
+    )
+}
+
+/// The services that have requests. Their lone database commands are not compared.
+pub(crate) struct ServicesWithRequests<'s>(BTreeSet<&'s str>);
+
+impl<'s> ServicesWithRequests<'s> {
+    /// Takes each operation with the root operation and the number of its traces. A service needs `least` requests: a span at its
+    /// startup must not hide a job that only queries a database.
+    pub fn new(
+        operations: impl Iterator<Item = (&'s Operation, &'s Operation, u64)>,
+        least: u64,
+    ) -> Self {
+        let mut requests: BTreeMap<&str, u64> = BTreeMap::new();
+        for (operation, root, traces) in operations {
+            if is_request(operation.kind, operation == root, false) {
+                requests.entry(&operation.service).or_default().add(&traces);
+            }
+        }
+        Self(
+            requests
+                .into_iter()
+                .filter(|(_, count)| *count >= least)
+                .map(|(service, _)| service)
+                .collect(),
+        )
+    }
+
+    /// Returns whether the traces with this root operation are compared.
+    pub fn compares(&self, root: &Operation) -> bool {
+        root.kind != LONE_COMMAND || !self.0.contains(&*root.service)
+    }
+}
+
+/// Marks the inner one of two sibling spans that an ORM and its driver report for one query. `calls` is a buffer.
+pub(crate) fn mark_duplicate_queries(
+    spans: &[Span],
+    nodes: &mut [Node],
+    calls: &mut Vec<(u32, usize)>,
+) {
+    calls.clear();
+    calls.extend(
+        spans
+            .iter()
+            .enumerate()
+            .filter_map(|(at, span)| match span.parent {
+                Parent::At(parent) if span.database != Name::default() => Some((parent, at)),
+                _ => None,
+            }),
+    );
+    calls.sort_unstable_by_key(|&(parent, at)| {
+        (
+            parent,
+            spans[at].start,
+            Reverse(spans[at].duration),
+            spans[at].id,
+        )
+    });
+    for &[(_, first), (_, second)] in calls.array_windows() {
+        let (outer, inner) = (&spans[first], &spans[second]);
+        // Concurrent queries overlap too, but come from one library, which names the databases of both or of neither.
+        let is_other_report = outer.scope != inner.scope
+            || (outer.peer == outer.database) != (inner.peer == inner.database);
+        nodes[second].is_duplicate = is_other_report
+            && (outer.parent, outer.database) == (inner.parent, inner.database)
+            && inner.end() <= outer.end()
+            && (outer.is_error || !inner.is_error);
+    }
+}

@@ -1,0 +1,49 @@
+//! Span attributes by meaning. Each list has all names of one attribute, and the first that a span has counts.
+
+pub const PEER_SERVICE: &str = "peer.service";
+pub const SERVICE_PEER_NAME: &str = "service.peer.name";
+/// The callee, on either side of a call.
+pub const SERVER_SERVICE_NAME: &str = "server.service.name";
+/// The caller, on either side of a call.
+pub const CLIENT_SERVICE_NAME: &str = "client.service.name";
+pub const SERVER_ADDRESS: &str = "server.address";
+pub const NET_PEER_NAME: &str = "net.peer.name";
+pub const NETWORK_PEER_ADDRESS: &str = "network.peer.address";
+pub const NETWORK_PEER_PORT: &str = "network.peer.port";
+pub(crate) const DB_NAMESPACE: &str = "db.namespace";
+pub(crate) const DB_NAME: &str = "db.name";
+pub(crate) const DB_SYSTEM_NAME: &str = "db.system.name";
+pub(crate) const DB_SYSTEM: &str = "db.system";
+
+/// The service that a client or producer span calls.
+pub const CALLEE: [&str; 3] = [PEER_SERVICE, SERVICE_PEER_NAME, SERVER_SERVICE_NAME];
+/// The host that a client or producer span calls.
+pub const HOST: [&str; 2] = [SERVER_ADDRESS, NET_PEER_NAME];
+pub const URL: [&str; 2] = ["url.full", "http.url"];
+/// The path of a URL. The older attribute also has its query.
+pub const URL_PATH: [&str; 2] = ["url.path", "http.target"];
+
+/// The product, such as `postgresql`.
+pub const DATABASE_SYSTEM: [&str; 2] = [DB_SYSTEM_NAME, DB_SYSTEM];
+pub const DATABASE_NAME: [&str; 2] = [DB_NAMESPACE, DB_NAME];
+
+/// The product, such as `kafka`. Celery's spans have none.
+pub const MESSAGING_SYSTEM: [&str; 2] = ["messaging.system.name", "messaging.system"];
+/// A queue or topic.
+pub const MESSAGING_DESTINATION: [&str; 2] =
+    ["messaging.destination.name", "messaging.destination"];
+/// The type of the operation, or else the name that the messaging system has for it.
+pub const MESSAGING_OPERATION: [&str; 3] = [
+    "messaging.operation.type",
+    "messaging.operation",
+    "messaging.operation.name",
+];
+
+pub const HTTP_STATUS: [&str; 2] = ["http.response.status_code", "http.status_code"];
+/// A number or a name, such as 8 or `RESOURCE_EXHAUSTED`.
+pub const RPC_STATUS: [&str; 4] = [
+    "rpc.status_code",
+    "rpc.response.status_code",
+    "rpc.grpc.status_code",
+    "rpc.connect_rpc.error_code",
+];

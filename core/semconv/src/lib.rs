@@ -1,0 +1,49 @@
+//! What a span means, by the old and the current semantic conventions of OpenTelemetry; see README.md.
+
+pub mod keys;
+mod peer;
+mod status;
+#[cfg(test)]
+mod typescript;
+
+pub use peer::{
+    PEER_NAME, SERVICE_GRAPH_DATABASE, SERVICE_GRAPH_DATABASE_ADDRESS, SERVICE_GRAPH_PEER,
+    is_ambiguous_name, url_host,
+};
+pub use status::{Overload, overload_condition, overloads};
+
+/// The values of [`keys::MESSAGING_OPERATION`] of a span that fetches messages, as opposed to one that processes them.
+pub const RECEIVE_OPERATIONS: [&str; 2] = ["receive", "poll"];
+
+/// OTLP's number for the span kinds.
+pub mod kind {
+    pub const INTERNAL: u8 = 1;
+    pub const SERVER: u8 = 2;
+    pub const CLIENT: u8 = 3;
+    pub const PRODUCER: u8 = 4;
+    pub const CONSUMER: u8 = 5;
+}
+
+/// Returns whether a service answers a call, takes a message or runs a job in this span. A database command without a parent,
+/// such as a worker's poll of Redis, is none of these.
+#[inline]
+pub fn is_request(span_kind: u8, is_root: bool, has_database: bool) -> bool {
+    match span_kind {
+        kind::SERVER | kind::CONSUMER => true,
+        kind::CLIENT => is_root && !has_database,
+        _ => is_root,
+    }
+}
+
+/// Returns whether an attribute holds a stack trace, as `exception.stacktrace`, `error.stack` and OpenTracing's `stack` do.
+pub fn is_stack_trace(key: &[u8]) -> bool {
+    [
+        "stacktrace",
+        "stack_trace",
+        "stack",
+        "traceback",
+        "backtrace",
+    ]
+    .iter()
+    .any(|name| key[key.len().saturating_sub(name.len())..].eq_ignore_ascii_case(name.as_bytes()))
+}

@@ -1,0 +1,56 @@
+//! Generates the explorer's table, and fails while that differs.
+
+use crate::keys::*;
+use crate::{RECEIVE_OPERATIONS, is_request, kind};
+
+const TABLE: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../../components/explorer/ui/src/semconv/table.ts"
+);
+const REGENERATE: &str = "UPDATE_EXPECT=1 cargo test -p vivace-semconv";
+
+macro_rules! exports {
+    ($($list:ident),*) => {
+        [$(format!("export const {}: string[] = {:?}\n", stringify!($list), $list)),*].concat()
+    };
+}
+
+#[test]
+fn the_explorer_has_the_same_table() {
+    let kinds = [
+        ("internal", kind::INTERNAL),
+        ("server", kind::SERVER),
+        ("client", kind::CLIENT),
+        ("producer", kind::PRODUCER),
+        ("consumer", kind::CONSUMER),
+    ];
+    let handlers = kinds
+        .into_iter()
+        .filter(|kind| is_request(kind.1, false, false));
+    let handlers: Vec<_> = handlers.map(|kind| kind.0).collect();
+    let lists = exports!(
+        CALLEE,
+        HOST,
+        URL,
+        URL_PATH,
+        DATABASE_SYSTEM,
+        DATABASE_NAME,
+        MESSAGING_SYSTEM,
+        MESSAGING_DESTINATION,
+        MESSAGING_OPERATION,
+        HTTP_STATUS,
+        RPC_STATUS,
+        RECEIVE_OPERATIONS
+    );
+    let table = format!(
+        "// Generated from core/semconv by `{REGENERATE}`.\n{lists}export const REQUEST_KINDS: string[] = {handlers:?}\n"
+    );
+    if std::env::var_os("UPDATE_EXPECT").is_some() {
+        std::fs::write(TABLE, &table).unwrap();
+    }
+    assert_eq!(
+        std::fs::read_to_string(TABLE).unwrap(),
+        table,
+        "run {REGENERATE}"
+    );
+}
