@@ -22,6 +22,8 @@ pub(crate) struct FieldValues<'c> {
     pub(crate) attribute: u32,
     pub(crate) codes: FieldCodes<'c>,
     pub(crate) by_code: Vec<u32>,
+    /// A buffer for the values of an attribute that stands several times.
+    pub(crate) distinct: Vec<u32>,
 }
 
 impl<'c> FieldValues<'c> {
@@ -38,6 +40,7 @@ impl<'c> FieldValues<'c> {
                 attribute,
                 codes,
                 by_code: Vec::new(),
+                distinct: Vec::new(),
             }))
     }
 

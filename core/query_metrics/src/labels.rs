@@ -119,7 +119,11 @@ impl GroupKey {
     pub(crate) fn order(&self) -> Vec<(u8, Cow<'_, str>)> {
         let values = self.0.iter();
         values
-            .map(|value| (type_rank(value), value_text(value)))
+            .map(|value| match integer_of(value) {
+                // Whether a job has met `1` or only `1.0` must not matter.
+                Some(number) => (type_rank(&Static::Int(number)), number.to_string().into()),
+                None => (type_rank(value), value_text(value)),
+            })
             .collect()
     }
 

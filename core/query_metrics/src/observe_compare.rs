@@ -348,8 +348,13 @@ impl Counting<'_> {
         match values.by_code[code as usize] {
             SEVERAL => {
                 let all = values.codes.several(code).unwrap_or_default();
-                all.iter()
-                    .for_each(|&code| add_value(values.by_code[code as usize]));
+                // `1` and `1.0` have two codes, but are one value.
+                let distinct = &mut values.distinct;
+                distinct.clear();
+                distinct.extend(all.iter().map(|&code| values.by_code[code as usize]));
+                distinct.sort_unstable();
+                distinct.dedup();
+                distinct.iter().copied().for_each(add_value);
             }
             value => add_value(value),
         }

@@ -126,10 +126,10 @@ fn errors_and_warnings_name_file_and_line() {
 #[test]
 fn values_are_truncated_as_the_server_would() {
     let mut long = span(1, 0, "a", false);
-    let stack = format!("{}OutOfMemory", "x".repeat(3000));
-    long["attributes"] = serde_json::json!([{"key": "stack", "value": {"stringValue": stack}}]);
+    let message = format!("{}OutOfMemory", "x".repeat(3000));
+    long["attributes"] = serde_json::json!([{"key": "message", "value": {"stringValue": message}}]);
     let file = request([long]).to_string();
-    let set = "adaptive_traces: {policies: [{name: oom, type: string_attribute, body: {key: stack, values: ['.*OutOfMemory'], enabled_regex_matching: true}}]}";
+    let set = "adaptive_traces: {policies: [{name: oom, type: string_attribute, body: {key: message, values: ['.*OutOfMemory'], enabled_regex_matching: true}}]}";
     for (form, flags, is_whole) in [
         ("@", &[][..], false),
         ("@", &["--max-attribute-bytes", "0"], true),

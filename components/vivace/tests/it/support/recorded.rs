@@ -43,7 +43,7 @@ pub fn post(server: &Server, is_wanted: impl Fn(usize) -> bool) -> Result {
 }
 
 /// Recorded answers that ours differ from on purpose, and why; protocol/spec/differences.md has the same with examples.
-pub const DIFFERENCES: [(&str, &str); 16] = [
+pub const DIFFERENCES: [(&str, &str); 17] = [
     (
         "bad-0322",
         "a search without times has a range; with query_backend_after: 0s Tempo's begins behind its end",
@@ -57,6 +57,7 @@ pub const DIFFERENCES: [(&str, &str); 16] = [
         "quantiles of an attribute count values below 2, and interpolate within one bucket",
     ),
     ("metrics-0198", "the same: values below 2 have buckets"),
+    ("metrics-0202", "1 and 1.0 are one series"),
     (
         "search-0036",
         "numbers compare by value: integers above 200.5; Tempo's literals meet their own type only",
