@@ -1,5 +1,5 @@
 #!/bin/sh
-# Builds everything for release, runs all scenarios, renews RESULTS.md. Needs nothing but loopback.
+# Builds everything for release, runs the short scenarios, renews their columns of RESULTS.md. Needs nothing but loopback.
 # Options go to vivace-bench (--help lists them). With --only or a server of somebody else's, RESULTS.md stays as it is, unless
 # --results names it: then only the columns of what ran are replaced.
 set -eu
@@ -8,7 +8,7 @@ cargo build --release -p vivace -p vivace-bench --bins
 results="--results bench/RESULTS.md"
 for word in "$@"; do
     case "$word" in
-    --only* | --external* | --query-url* | --results*) results="" ;;
+    --only* | --external* | --results*) results="" ;;
     esac
 done
 # shellcheck disable=SC2086 # two words or none

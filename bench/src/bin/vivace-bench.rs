@@ -17,7 +17,7 @@ fn main() -> ExitCode {
 
 /// One line of JSON to standard output, figures to the file.
 fn work(options: &Options) -> Result<(), Error> {
-    let machine = Machine::this(options.commit.as_deref());
+    let machine = Machine::this(options);
     let summaries = run(options)?;
     let line = serde_json::to_string(&summaries);
     println!(

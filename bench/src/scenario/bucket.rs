@@ -1,6 +1,5 @@
 //! What a local bucket holds.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -11,14 +10,10 @@ use super::Error;
 pub struct Bucket {
     /// Blocks with rows.
     pub blocks: u64,
-    /// All objects.
-    pub objects: u64,
     /// Bytes of all objects.
     pub bytes: u64,
     /// Bytes of the objects with the rows.
     pub data_bytes: u64,
-    /// Bytes of all objects of a name; numbers at the end of names are left out.
-    pub by_name: BTreeMap<String, u64>,
     /// The objects with the rows.
     pub data: Vec<PathBuf>,
     /// Bytes of compacted blocks that are not deleted yet. The other fields leave these blocks out.
@@ -48,12 +43,8 @@ impl Bucket {
                 self.walk(&entry.path())?;
                 continue;
             }
-            self.objects += 1;
             self.bytes += metadata.len();
-            let name = entry.file_name().to_string_lossy().into_owned();
-            let kind = name.trim_end_matches(|c: char| c.is_ascii_digit());
-            *self.by_name.entry(kind.to_owned()).or_default() += metadata.len();
-            if name == "data.parquet" {
+            if entry.file_name() == "data.parquet" {
                 self.data.push(entry.path());
                 self.blocks += 1;
                 self.data_bytes += metadata.len();
@@ -90,8 +81,7 @@ mod tests {
             (bucket.blocks, bucket.bytes, bucket.data_bytes),
             (2, 169, 150)
         );
-        assert_eq!((bucket.by_name["bloom-"], bucket.data.len()), (9, 2));
-        assert_eq!((bucket.objects, bucket.replaced_bytes), (6, 27));
+        assert_eq!((bucket.data.len(), bucket.replaced_bytes), (2, 27));
         Ok(())
     }
 }

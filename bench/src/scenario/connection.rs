@@ -20,8 +20,6 @@ pub struct Connection {
     address: SocketAddr,
     prefix: String,
     /// A whole line, or empty.
-    authorization: String,
-    /// The same.
     tenant: String,
     /// The same.
     encoding: &'static str,
@@ -46,19 +44,10 @@ impl Connection {
         Ok(Self {
             address: address.ok_or_else(|| Error::Failed(format!("{url}: no address")))?,
             prefix: prefix.trim_end_matches('/').to_owned(),
-            authorization: String::new(),
             tenant: String::new(),
             encoding: "",
             stream: None,
         })
-    }
-
-    /// Every request has this bearer token.
-    pub fn with_token(self, token: &str) -> Self {
-        Self {
-            authorization: format!("Authorization: Bearer {token}\r\n"),
-            ..self
-        }
     }
 
     /// Further requests are for this tenant.
@@ -115,10 +104,10 @@ impl Connection {
         body: &[u8],
         waiting: Option<&mut dyn FnMut()>,
     ) -> Result<(u16, Vec<u8>), Error> {
-        let (prefix, address, authorization) = (&self.prefix, self.address, &self.authorization);
+        let (prefix, address) = (&self.prefix, self.address);
         let what = format!("{method} http://{address}{prefix}{path}");
         let mut head = format!(
-            "{method} {prefix}{path} HTTP/1.1\r\nHost: {address}\r\n{authorization}{}{headers}Content-Length: {}\r\n\r\n",
+            "{method} {prefix}{path} HTTP/1.1\r\nHost: {address}\r\n{}{headers}Content-Length: {}\r\n\r\n",
             self.tenant,
             body.len()
         )

@@ -1,11 +1,11 @@
 //! What is paid by request and not by span: syncs, wakes, small batches.
 
 use super::Error;
-use super::ingest::{arguments, load};
+use super::ingest::{arguments, figures, load};
 use super::options::Options;
 use super::server::{Server, Setup};
 use super::summary::{Aim, Measured, beside_baseline};
-use crate::load::{Protocol, Report};
+use crate::load::Protocol;
 
 /// Each is an SDK with a connection of its own.
 const CLIENTS: usize = 200;
@@ -29,34 +29,23 @@ const AIMS: &[(&str, Aim)] = &[
     ("16 waiting clients: ack p50", Aim::Ratio(1.0)),
 ];
 
-/// One load after the other on one server, which is warm by then. A baseline gets each load in turn: at once, the two would not
-/// have the CPUs that the latencies need.
+/// The loads at a fixed rate follow each other on one server. Waiting clients send at full speed, so theirs has no tenant limits.
 pub fn everyday(options: &Options) -> Result<Vec<Measured>, Error> {
-    let mut servers = Vec::new();
-    match options.external() {
-        Some(_) => servers.push(Server::start(options)?),
-        None => {
-            for program in options.programs()? {
-                let setup = Setup {
-                    program: Some(program),
-                    ..Setup::default()
-                };
-                servers.push(Server::start_with(options, &setup)?);
-            }
-        }
-    }
-    let mut measured = vec![Vec::new(); servers.len()];
-    let mut run = |name: &str, protocol: Protocol, connections: usize, list: &[(&str, u64)]| {
-        let clients = Options {
-            connections,
-            ..options.clone()
-        };
-        for (server, measured) in servers.iter().zip(&mut measured) {
-            let report = load(server, protocol, &clients, &arguments(list))?;
-            measured.extend(figures(name, &report));
-        }
-        Ok::<(), Error>(())
+    let mut options = Options {
+        connections: CLIENTS,
+        ..options.clone()
     };
+    let servers = start(&options)?;
+    let mut measured = vec![Vec::new(); servers.len()];
+    // A baseline gets each load in turn: at once, the two would not have the CPUs that the latencies need.
+    let mut run =
+        |servers: &[Server], options: &Options, name: &str, protocol, list: &[(&str, u64)]| {
+            for (server, measured) in servers.iter().zip(&mut measured) {
+                let report = load(server, protocol, options, &arguments(list))?;
+                measured.extend(figures(name, &report));
+            }
+            Ok::<(), Error>(())
+        };
     let mut warmup = options.everyday_seconds;
     for (name, protocol, spans) in LOADS {
         if !options.everyday_spans.contains(&spans) {
@@ -69,33 +58,35 @@ pub fn everyday(options: &Options) -> Result<Vec<Measured>, Error> {
             ("warmup", std::mem::take(&mut warmup)),
             ("verify", VERIFIED),
         ];
-        run(name, protocol, CLIENTS, &list)?;
+        run(&servers, &options, name, protocol, &list)?;
     }
+    drop(servers);
+    options.no_tenant_limits = true;
+    let servers = start(&options)?;
     for (name, clients) in WAITING {
+        options.connections = clients;
         let list = [
             ("spans-per-request", WAITING_SPANS),
             ("seconds", options.seconds),
+            ("warmup", options.warmup),
             ("verify", VERIFIED),
         ];
-        run(name, Protocol::Http, clients, &list)?;
+        run(&servers, &options, name, Protocol::Http, &list)?;
     }
     Ok(beside_baseline(measured, AIMS))
 }
 
-fn figures(name: &str, report: &Report) -> Vec<Measured> {
-    let figure = |what: &str, unit, value| Measured::new(format!("{name}: {what}"), unit, value);
-    let not = report.refused + report.failed + report.dropped;
-    let mut measured = vec![
-        figure("throughput", "spans/s", report.spans_per_second),
-        figure("ack p50", "ms", report.ack_ms.p50),
-        figure("ack p99", "ms", report.ack_ms.p99),
-        figure("requests refused, failed, dropped", "", not as f64),
-    ];
-    measured.extend(
-        report
-            .server
-            .iter()
-            .map(|used| figure("server CPU", "us/span", used.cpu_us_per_item)),
-    );
-    measured
+/// The measured server, then the baseline's.
+fn start(options: &Options) -> Result<Vec<Server>, Error> {
+    if options.external().is_some() {
+        return Ok(vec![Server::start(options)?]);
+    }
+    let servers = options.programs()?.into_iter().map(|program| {
+        let setup = Setup {
+            program: Some(program),
+            ..Setup::default()
+        };
+        Server::start_with(options, &setup)
+    });
+    servers.collect()
 }

@@ -1,7 +1,10 @@
 //! What the figures were measured on.
 
+use std::ffi::OsStr;
 use std::fs;
 use std::process::Command;
+
+use super::Options;
 
 /// Machine, kernel, commit, date.
 #[derive(Debug, Clone)]
@@ -13,13 +16,11 @@ pub struct Machine {
     pub kernel: String,
     pub commit: String,
     pub date: String,
-    /// Processes that wanted a CPU over the last minute before the run: other work spoils latencies.
-    pub load_before: String,
 }
 
 impl Machine {
     /// This one.
-    pub fn this(commit: Option<&str>) -> Self {
+    pub fn this(options: &Options) -> Self {
         let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
         let field = |text: &str, key: &str| {
             text.lines()
@@ -36,28 +37,30 @@ impl Machine {
             cpus: std::thread::available_parallelism().map_or(0, usize::from),
             memory_gib: memory / 1_048_576.0,
             kernel: read("/proc/sys/kernel/osrelease").trim().to_owned(),
-            commit: commit.map_or_else(this_commit, str::to_owned),
+            commit: commit(options).unwrap_or_else(|| "unknown".into()),
             date: output("date", &["-u", "+%Y-%m-%d"]).unwrap_or_default(),
-            load_before: read("/proc/loadavg")
-                .split(' ')
-                .next()
-                .unwrap_or_default()
-                .to_owned(),
         }
     }
 }
 
-fn this_commit() -> String {
-    let Some(commit) = output("git", &["rev-parse", "--short", "HEAD"]) else {
-        return "unknown".into();
-    };
+/// That of the measured binary. Without `--binary`, run.sh has just built it from this checkout.
+fn commit(options: &Options) -> Option<String> {
+    if options.commit.is_some() || options.external().is_some() {
+        return options.commit.clone();
+    }
+    if options.binary.is_some() {
+        let version = output(options.binary().ok()?, &["-version"])?;
+        let revision = version.split_once("revision: ")?.1.split_once(')')?.0;
+        return Some(revision.chars().take(8).collect());
+    }
+    let commit = output("git", &["rev-parse", "--short", "HEAD"])?;
     match output("git", &["status", "--porcelain", "--untracked-files=no"]).as_deref() {
-        Some("") => commit,
-        _ => format!("{commit} with changes"),
+        Some("") => Some(commit),
+        _ => Some(format!("{commit} with changes")),
     }
 }
 
-fn output(program: &str, arguments: &[&str]) -> Option<String> {
+fn output(program: impl AsRef<OsStr>, arguments: &[&str]) -> Option<String> {
     let output = Command::new(program).args(arguments).output().ok()?;
     let text = String::from_utf8(output.stdout).ok()?;
     output.status.success().then(|| text.trim().to_owned())

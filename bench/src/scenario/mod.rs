@@ -1,35 +1,23 @@
 //! End-to-end scenarios: a server process, load on it, and what both used. Each is repeated; RESULTS.md has the last medians.
 
-mod blocks;
 mod bucket;
-mod cluster;
 mod connection;
 mod cores;
 mod cpu;
 mod crowd;
 mod everyday;
-mod explorer;
-mod fair;
-mod footer;
-mod gateway;
+mod export;
 mod ingest;
-mod lookup;
 mod machine;
-mod many_blocks;
 mod options;
-mod queries;
-mod receivers;
 mod response;
 mod result_cache;
 mod results;
 mod sampling;
 mod scale;
 mod server;
-mod small_tenants;
-mod stages;
 mod start;
 mod steady;
-mod storage;
 mod summary;
 mod whole_traces;
 
@@ -60,6 +48,11 @@ pub enum Error {
     /// The server or a tool did not do what it should.
     #[error("{0}")]
     Failed(String),
+    /// The server did not keep every span.
+    #[error(
+        "spans were refused or discarded: {0}\nIf the load is above the default limits of a tenant, give --no-tenant-limits."
+    )]
+    Refused(String),
 }
 
 impl Error {
@@ -105,29 +98,16 @@ fn summaries_of(scenario: Scenario, options: &Options) -> Result<Vec<Summary>, E
     match scenario {
         Scenario::Start => times(3, &start::empty),
         Scenario::Replay => times(3, &start::replay),
-        Scenario::RateHttp => times(3, &ingest::at_rate),
-        Scenario::FullHttp | Scenario::FullGrpc => {
-            times(3, &|options| ingest::full_speed(scenario, options))
-        }
-        Scenario::Mixed => times(3, &ingest::mixed),
+        Scenario::FullHttp => times(3, &ingest::full_speed),
         Scenario::Everyday => times(3, &everyday::everyday),
-        Scenario::Blocks => times(3, &blocks::full_speed),
-        Scenario::ManyBlocks => times(3, &many_blocks::many_blocks),
-        Scenario::Fair => times(3, &fair::fair),
-        Scenario::Cluster => times(3, &cluster::cluster),
         Scenario::Sampling => times(3, &sampling::sampling),
-        Scenario::Receivers => times(3, &receivers::receivers),
-        Scenario::Gateway => times(3, &gateway::gateway),
-        Scenario::SmallTenants => times(3, &small_tenants::small_tenants),
         Scenario::Crowd => times(1, &crowd::crowd),
-        Scenario::Explorer => times(1, &|_| explorer::explorer()),
         Scenario::Steady => repeated(1, &steady::steady),
         Scenario::Cores => repeated(1, &cores::cores),
-        Scenario::Storage => repeated(1, &|options| Ok(vec![storage::storage(options)?])),
-        Scenario::Queries => repeated(1, &queries::queries),
-        Scenario::Scale => repeated(1, &scale::scale),
-        Scenario::CutTraces => repeated(1, &queries::cut_traces),
-        // It repeats its queries, and loads its data once.
+        // These two load their data once, and repeat their queries.
+        Scenario::Scale => scale::in_kept_folder(options, |keep| {
+            repeated(1, &|options| scale::scale(options, keep))
+        }),
         Scenario::WholeTraces => whole_traces::whole_traces(options),
     }
 }

@@ -25,11 +25,6 @@ const SETTLE: Duration = Duration::from_secs(4);
 /// Folders in the data folder.
 const BLOCKS: &str = "blocks";
 const LOG: &str = "wal";
-/// For [`Setup::yaml`], where building a block would fall into one measured time and not into the next.
-pub const NO_BLOCKS: &str = "live_store: {max_block_duration: 100h, max_trace_live: 100h, max_block_bytes: 1000000000000}\n";
-
-/// An entry of `overrides.defaults`: a bench that is refused measures nothing.
-pub const NO_LIMITS: &str = "ingestion: {max_traces_per_user: 0, rate_limit_bytes: 4000000000, burst_size_bytes: 4000000000}";
 
 /// The credentials for an [`S3`].
 pub const S3_USER: &str = "bench";
@@ -40,8 +35,6 @@ pub const S3_SECRET: &str = "benchmark";
 pub struct Setup {
     /// Appended to the configuration.
     pub yaml: String,
-    /// Receivers beside OTLP: entries of a YAML flow mapping, each followed by a comma.
-    pub receivers: String,
     /// Where blocks go; into the data folder if not given.
     pub store: Option<S3>,
     /// Other servers run at the same time: pinned shards would all be on the first CPUs.
@@ -52,7 +45,7 @@ pub struct Setup {
     pub scheduler: &'static str,
     /// More keys of `overrides.defaults`, in the same form.
     pub overrides: &'static str,
-    /// Another binary than the `vivace` beside this program.
+    /// Another binary than that of `--binary`.
     pub program: Option<PathBuf>,
     /// A local bucket outside the data folder, which outlives the server.
     pub bucket: Option<PathBuf>,
@@ -79,8 +72,6 @@ pub struct External {
     pub otlp_grpc: SocketAddr,
     pub query: String,
     pub pid: u32,
-    /// Its bucket, if that is a folder here.
-    pub bucket: Option<PathBuf>,
 }
 
 /// A server. One of our own is killed, and its data removed, when this is dropped.
@@ -119,7 +110,7 @@ impl Drop for Folder {
 #[derive(Debug)]
 struct Own {
     folder: Folder,
-    program: Option<PathBuf>,
+    program: PathBuf,
     bucket: PathBuf,
     http: SocketAddr,
     grpc: SocketAddr,
@@ -161,12 +152,11 @@ impl Server {
             otlp_grpc,
             query: format!("http://{http}"),
             pid: 0,
-            bucket: None,
         };
         let mut server = Self {
             at,
             own: Some(Own {
-                program: setup.program.clone(),
+                program: setup.program.clone().map_or_else(|| options.binary(), Ok)?,
                 bucket: (setup.bucket.clone()).unwrap_or_else(|| folder.path().join(BLOCKS)),
                 folder: Folder {
                     temporary: Some(folder),
@@ -180,17 +170,6 @@ impl Server {
         };
         server.configure(options, setup)?;
         Ok(server)
-    }
-
-    /// Restarts it with another difference. Its blocks must be in its data folder, and stay as they are.
-    pub fn restart_with(&mut self, options: &Options, yaml: &str) -> Result<(), Error> {
-        let setup = Setup {
-            yaml: yaml.into(),
-            keeps_blocks: true,
-            ..Setup::default()
-        };
-        self.configure(options, &setup)?;
-        self.restart().map(drop)
     }
 
     /// Takes effect at its next start.
@@ -216,22 +195,22 @@ impl Server {
                 )
             },
         );
-        let (extra, receivers, scheduler) = (&setup.yaml, &setup.receivers, setup.scheduler);
+        let (extra, scheduler) = (&setup.yaml, setup.scheduler);
         let pin = if setup.beside_others {
-            "never"
+            "runtime: {pin: never}\n"
         } else {
-            "always"
+            ""
         };
         let keeps = setup.keeps_blocks || options.no_compaction;
-        let overrides = setup.overrides;
+        let (overrides, limits) = (setup.overrides, options.tenant_limits());
         let yaml = format!(
             "shards: {shards}\n\
-             runtime: {{pin: {pin}}}\n\
+             {pin}\
              backend_scheduler: {{{scheduler}local_work_path: '{data}/scheduler'}}\n\
              server: {{http_listen_address: 127.0.0.1, http_listen_port: {}, grpc_listen_address: 127.0.0.1, grpc_listen_port: {}}}\n\
-             distributor: {{receivers: {{{receivers}otlp: {{protocols: {{http: {{endpoint: '{otlp_http}'}}, grpc: {{endpoint: '{otlp_grpc}'}}}}}}}}}}\n\
+             distributor: {{receivers: {{otlp: {{protocols: {{http: {{endpoint: '{otlp_http}'}}, grpc: {{endpoint: '{otlp_grpc}'}}}}}}}}}}\n\
              storage: {{trace: {{{store}, wal: {{path: '{data}/{LOG}'}}}}}}\n\
-             overrides: {{defaults: {{{overrides}compaction: {{compaction_disabled: {keeps}}}, {NO_LIMITS}}}}}\n{extra}",
+             overrides: {{defaults: {{{overrides}{limits}compaction: {{compaction_disabled: {keeps}}}}}}}\n{extra}",
             http.port(),
             grpc.port(),
         );
@@ -246,7 +225,7 @@ impl Server {
                 "only a server of our own can be started".into(),
             ));
         };
-        let program = own.program.clone().map_or_else(|| sibling("vivace"), Ok)?;
+        let program = own.program.clone();
         let log = File::options()
             .create(true)
             .append(true)
@@ -294,12 +273,11 @@ impl Server {
         Connection::new(&self.at.query)
     }
 
-    /// The folder that is its bucket, if it is one of our own with a local bucket, or another's whose folder is known.
+    /// The folder that is its bucket, if it is one of our own with a local bucket.
     pub fn bucket(&self) -> Option<PathBuf> {
         let own = self.own.as_ref();
         let own = own.map(|own| own.bucket.clone());
-        own.or_else(|| self.at.bucket.clone())
-            .filter(|path| path.is_dir())
+        own.filter(|path| path.is_dir())
     }
 
     /// The data folder of one of our own.

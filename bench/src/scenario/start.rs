@@ -35,6 +35,7 @@ pub fn empty(options: &Options) -> Result<Vec<Measured>, Error> {
 
 /// Killed with spans in its log that nothing has committed yet.
 pub fn replay(options: &Options) -> Result<Vec<Measured>, Error> {
+    let options = &options.without_tenant_limits();
     let mut server = Server::prepare(options)?;
     server.launch()?;
     let spans = options.replay_spans.to_string();

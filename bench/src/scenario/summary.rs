@@ -119,6 +119,22 @@ pub struct Table {
     pub rows: Vec<TableRow>,
 }
 
+impl Table {
+    /// The first table, with the median of all in each cell.
+    fn medians(runs: &[&Self]) -> Option<Self> {
+        let mut table = (*runs.first()?).clone();
+        for row in &mut table.rows {
+            let same = runs.iter().flat_map(|run| &run.rows);
+            let same: Vec<_> = same.filter(|other| other.name == row.name).collect();
+            for (at, value) in row.values.iter_mut().enumerate() {
+                let values = same.iter().filter_map(|other| *other.values.get(at)?);
+                *value = value.map(|_| median(&Vec::from_iter(values)));
+            }
+        }
+        Some(table)
+    }
+}
+
 /// One line of a table.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct TableRow {
@@ -150,7 +166,7 @@ impl Summary {
         Self::of_runs(scenario.name(), runs)
     }
 
-    /// From several runs that each made a summary of each name. Tables are those of the first run.
+    /// From several runs that each made a summary of each name.
     pub fn across(runs: Vec<Vec<Self>>) -> Vec<Self> {
         let figures = |summary: &Self| -> Vec<Measured> {
             let rows = summary.rows.iter();
@@ -161,7 +177,9 @@ impl Summary {
             let same = runs.iter().flatten();
             let same = same.filter(|summary| summary.scenario == first.scenario);
             Self {
-                table: first.table.clone(),
+                table: Table::medians(&Vec::from_iter(
+                    same.clone().filter_map(|one| one.table.as_ref()),
+                )),
                 ..Self::of_runs(
                     first.scenario.clone(),
                     &same.map(figures).collect::<Vec<_>>(),
@@ -346,6 +364,22 @@ mod tests {
                 ("process", 3, [1.0, 2.0, 7.0]),
                 ("cluster", 3, [10.0, 20.0, 70.0])
             ]
+        );
+    }
+
+    #[test]
+    fn repeated_tables_have_medians() {
+        let table = |ms| Table {
+            columns: vec!["query", "ms", "requests"],
+            rows: vec![TableRow {
+                name: "rate".into(),
+                values: vec![Some(ms), None],
+                note: String::new(),
+            }],
+        };
+        assert_eq!(
+            Table::medians(&[&table(9.0), &table(1.0), &table(2.0)]),
+            Some(table(2.0))
         );
     }
 

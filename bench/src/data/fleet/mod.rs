@@ -230,30 +230,56 @@ impl Fleet {
     }
 
     /// An encoded `ExportTraceServiceRequest` for each of the chunks, which divide the window evenly.
-    pub fn requests(mut self, chunks: u64, window: Window) -> impl Iterator<Item = Vec<u8>> {
-        let mut pods = vec![(Vec::new(), Vec::new()); self.resources.len()];
-        for ((resource, _), list) in pods.iter_mut().zip(&self.resources) {
+    pub fn requests(self, chunks: u64, window: Window) -> impl Iterator<Item = Vec<u8>> {
+        let mut encoder = Encoder::new(self);
+        (0..chunks).map(move |chunk| {
+            let [request] = encoder.chunk(chunk, window.part(chunk, chunks));
+            request
+        })
+    }
+}
+
+/// Makes OTLP requests of a fleet's spans.
+#[derive(Debug)]
+pub struct Encoder {
+    fleet: Fleet,
+    /// The encoded resource of each pod, and a buffer for its spans.
+    pods: Vec<(Vec<u8>, Vec<u8>)>,
+    scope: Vec<u8>,
+}
+
+impl Encoder {
+    /// Encodes what all requests share.
+    pub fn new(fleet: Fleet) -> Self {
+        let mut pods = vec![(Vec::new(), Vec::new()); fleet.resources.len()];
+        for ((resource, _), list) in pods.iter_mut().zip(&fleet.resources) {
             Attribute::encode(list, resource);
         }
         let mut scope = Vec::new();
         bytes(&mut scope, 1, b"instrumentation");
         bytes(&mut scope, 2, b"2.1.0");
-        (0..chunks).map(move |chunk| {
-            self.spans(chunk, window.part(chunk, chunks), |span| {
-                message(&mut pods[span.pod].1, 2, |out| span.encode(out));
-            });
-            let mut request = Vec::with_capacity(512 * CHUNK_SPANS as usize);
-            for (resource, spans) in pods.iter_mut().filter(|(_, spans)| !spans.is_empty()) {
-                message(&mut request, 1, |out| {
-                    bytes(out, 1, resource);
-                    message(out, 2, |out| {
-                        bytes(out, 1, &scope);
-                        out.append(spans);
-                    });
-                });
+        Self { fleet, pods, scope }
+    }
+
+    /// A chunk as encoded `ExportTraceServiceRequest`s, from `N` collectors that each serve every `N`th service.
+    pub fn chunk<const N: usize>(&mut self, chunk: u64, window: Window) -> [Vec<u8>; N] {
+        self.fleet.spans(chunk, window, |span| {
+            message(&mut self.pods[span.pod].1, 2, |out| span.encode(out));
+        });
+        let mut requests = [(); N].map(|()| Vec::with_capacity(640 * CHUNK_SPANS as usize / N));
+        for (pod, (resource, spans)) in self.pods.iter_mut().enumerate() {
+            if spans.is_empty() {
+                continue;
             }
-            request
-        })
+            message(&mut requests[pod / PODS as usize % N], 1, |out| {
+                bytes(out, 1, resource);
+                message(out, 2, |out| {
+                    bytes(out, 1, &self.scope);
+                    out.append(spans);
+                });
+            });
+        }
+        requests
     }
 }
 
@@ -274,6 +300,14 @@ mod tests {
 
     use super::*;
     use crate::data::shop::tests::{WINDOW, decode};
+
+    #[test]
+    fn two_collectors_share_a_chunk() {
+        let halves = Encoder::new(Fleet::new(7)).chunk(0, WINDOW);
+        let [first, second] = halves.map(|body| decode(&body).len() as u64);
+        assert_eq!(first + second, CHUNK_SPANS);
+        assert!(first.min(second) > CHUNK_SPANS / 4);
+    }
 
     #[test]
     fn requests_hold_whole_traces_with_fresh_values() {

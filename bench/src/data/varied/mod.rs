@@ -53,13 +53,8 @@ type Scopes = BTreeMap<Role, Vec<Span>>;
 
 /// Two encoded `ExportTraceServiceRequest`s, as two collectors would send them: each has the spans of half of the services.
 pub fn chunk(seed: u64, number: u64, window: Window) -> [Vec<u8>; 2] {
-    chunk_of_collectors(seed, number, window)
-}
-
-/// The same spans as `N` collectors would send them.
-pub fn chunk_of_collectors<const N: usize>(seed: u64, number: u64, window: Window) -> [Vec<u8>; N] {
     let mut random = Random::new(seed ^ number.wrapping_mul(0xd6e8_feb8_6659_fd93));
-    let mut collectors = [const { BTreeMap::<Pod, Scopes>::new() }; N];
+    let mut collectors = [const { BTreeMap::<Pod, Scopes>::new() }; 2];
     let (mut made, mut trace) = (0, 0);
     while made < CHUNK_SPANS {
         let tree = Tree::grow(&mut random, CHUNK_SPANS - made, window);
@@ -69,7 +64,7 @@ pub fn chunk_of_collectors<const N: usize>(seed: u64, number: u64, window: Windo
         let spans = attributes::spans(&mut random, &tree, id, &order);
         for (node, span) in tree.nodes.iter().zip(spans) {
             let pod = (pods >> (node.service * 2)) % resource::PODS;
-            let scopes = collectors[node.service % N].entry((node.service, pod));
+            let scopes = collectors[node.service % 2].entry((node.service, pod));
             let scopes = scopes.or_default();
             scopes.entry(node.role).or_default().push(span);
         }
@@ -100,12 +95,12 @@ fn scope_spans((role, spans): (Role, Vec<Span>)) -> ScopeSpans {
 }
 
 /// The `order.id` of the root span of a trace; every chunk has a trace 0.
-pub fn order_id(seed: u64, chunk: u64, trace: u64) -> String {
+fn order_id(seed: u64, chunk: u64, trace: u64) -> String {
     format!("ord-{:016x}", mix(seed, chunk, trace, 1))
 }
 
 /// Its id.
-pub fn trace_id(seed: u64, chunk: u64, trace: u64) -> [u8; 16] {
+fn trace_id(seed: u64, chunk: u64, trace: u64) -> [u8; 16] {
     let mut id = [0; 16];
     id[..8].copy_from_slice(&mix(seed, chunk, trace, 2).to_be_bytes());
     id[8..].copy_from_slice(&mix(seed, chunk, trace, 3).to_be_bytes());

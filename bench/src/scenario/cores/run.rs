@@ -9,10 +9,9 @@ use std::time::{Duration, Instant};
 use super::ceiling::Used;
 use super::minio;
 use super::options::Variant;
-use crate::data::shop::CHUNK_SPANS;
 use crate::load::{Process, Samples};
 use crate::scenario::cpu::cpu_time;
-use crate::scenario::steady::traffic::{Senders, Traffic};
+use crate::scenario::steady::traffic::{Senders, Source, Traffic};
 use crate::scenario::steady::{AGE, counted};
 use crate::scenario::summary::{MIB, quantile};
 use crate::scenario::{Error, Options, Server, Setup};
@@ -80,15 +79,16 @@ fn measure(options: &Options, variant: &Variant, server: &Server) -> Result<Run,
     let disk = || server.folder().map_or(0, allocated) as f64 / MIB;
     let (before, idle_disk) = (used(pid)?, disk());
     let address = std::iter::once(vec![server.at().otlp_http.to_string()]);
-    let mut traffic = Traffic::new(cores.cores_rate, AGE, address);
+    let mut traffic = Traffic::new(Source::Fleet, cores.cores_rate, AGE, address);
     traffic.senders = Senders {
         connections: options.connections.next_multiple_of(options.shards),
         tenants: if variant.tenants { TENANTS } else { 1 },
         gzip: variant.gzip,
+        retries: options.no_tenant_limits,
     };
     let began = Instant::now();
     traffic.send(Duration::from_secs(cores.cores_seconds))?;
-    let (sent, spans) = (Instant::now(), traffic.begun() * CHUNK_SPANS);
+    let (sent, spans) = (Instant::now(), traffic.spans());
 
     let wait = Duration::from_secs(if options.no_compaction {
         0

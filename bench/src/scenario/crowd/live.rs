@@ -6,10 +6,9 @@ use vivace_shards::time::unix_nanos;
 
 use super::{SECOND, SEED, SHOP, at_most, fill, window};
 use crate::data::shop::{self, CHUNK_SPANS};
-use crate::scenario::cluster::taken_in;
 use crate::scenario::connection::{Connection, escape};
 use crate::scenario::cpu::cpu_time;
-use crate::scenario::steady::{AGE, Broker, DESCENDANTS, Deployment, Layout, Phase};
+use crate::scenario::steady::{AGE, Broker, DESCENDANTS, Deployment, Layout, Phase, taken_in};
 use crate::scenario::summary::{Measured, median};
 use crate::scenario::{Error, Options};
 

@@ -13,7 +13,7 @@ use vivace_shards::time::unix_nanos;
 use self::panels::{FILTERS, large, page, panel};
 use super::connection::Connection;
 use super::cpu::cpu_time;
-use super::queries::{filling, post, wait_for_blocks};
+use super::export::post;
 use super::steady::joined;
 use super::summary::{MIB, Measured, Target, median, quantile};
 use super::{Error, Options, Server, Setup};
@@ -32,6 +32,12 @@ const DAY_STEP: u64 = 300;
 /// Between two requests of a client beside the crowd, and between two exports.
 const PROBE_PAUSE: Duration = Duration::from_millis(50);
 const EXPORT_PAUSE: Duration = Duration::from_millis(2);
+/// One partition, and sections that end only when nothing comes any more: each part of the load is one block.
+const FILLING: &str = "ingest_log: {embedded: {partitions: 1}}\n\
+    live_store: {flush_check_period: 100ms, max_trace_idle: 1s, max_block_duration: 1s, max_trace_live: 100h, max_block_bytes: 1000000000000}\n";
+/// How long spans may need to become a block.
+const BLOCK_MAX: Duration = Duration::from_secs(600);
+const LOOK: Duration = Duration::from_millis(100);
 
 /// A part of the scenario.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -75,6 +81,7 @@ const DAY: Tenant = Tenant {
 };
 
 pub fn crowd(options: &Options) -> Result<Vec<Measured>, Error> {
+    let options = &options.without_tenant_limits();
     let (mut figures, mut blocks) = (Vec::new(), None);
     for part in &options.crowd_parts {
         let measure = match part {
@@ -304,7 +311,7 @@ impl<'o> Blocks<'o> {
 
 fn setup(options: &Options, yaml: &str) -> Result<Setup, Error> {
     Ok(Setup {
-        yaml: format!("multitenancy_enabled: true\n{}{yaml}", filling(0)),
+        yaml: format!("multitenancy_enabled: true\n{FILLING}{yaml}"),
         program: Some(options.binary()?),
         // There may be more shards than CPUs.
         beside_others: true,
@@ -312,6 +319,21 @@ fn setup(options: &Options, yaml: &str) -> Result<Setup, Error> {
         skips_settling: true,
         ..Setup::default()
     })
+}
+
+fn wait_for_blocks(server: &Server) -> Result<(), Error> {
+    let started = Instant::now();
+    while started.elapsed() < BLOCK_MAX {
+        match server.samples()?.all_in_blocks() {
+            Some(true) => return Ok(()),
+            Some(false) => sleep(LOOK),
+            None => break,
+        }
+    }
+    let seconds = started.elapsed().as_secs();
+    Err(Error::Failed(format!(
+        "what was sent is not in a block after {seconds} s"
+    )))
 }
 
 fn window(seconds: &Range<u64>) -> Window {

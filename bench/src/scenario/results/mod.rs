@@ -1,17 +1,16 @@
-//! RESULTS.md: the main figures, then the last run of each scenario. Targets and baselines are only on the screen and in the JSON.
+//! RESULTS.md: the last run of each scenario. Targets and baselines are only on the screen and in the JSON.
 
 mod details;
 mod families;
-mod headlines;
 mod page;
 
 use std::fs::{self, File};
 use std::path::Path;
 
-use self::page::{Column, LOAD, MACHINE, MEASURED, OPTIONS, Page};
+use self::page::{Column, MACHINE, MEASURED, OPTIONS, Page};
 use super::Error;
 use super::machine::Machine;
-use super::summary::{Row, Summary, Table, number};
+use super::summary::{Row, Summary, number};
 
 /// What a page begins with where there is none.
 const HEAD: &str = "# Results\n";
@@ -97,7 +96,6 @@ fn column(machine: &Machine, options: &str, summary: &Summary) -> Column {
     let mut cells = vec![
         (MEASURED.to_owned(), measured),
         (MACHINE.to_owned(), hardware(machine)),
-        (LOAD.to_owned(), machine.load_before.clone()),
     ];
     if !options.is_empty() {
         cells.push((OPTIONS.to_owned(), code(options)));
@@ -109,7 +107,6 @@ fn column(machine: &Machine, options: &str, summary: &Summary) -> Column {
         };
         (name, figure(row))
     }));
-    cells.extend(summary.table.iter().flat_map(wide));
     Column {
         name: summary.scenario.clone(),
         cells,
@@ -133,20 +130,6 @@ fn figure(row: &Row) -> String {
         true => median,
         false => format!("{median} ({low}–{high})"),
     }
-}
-
-/// Figures of a table, each named after its line and its column. A line is known by its note, if it has one.
-fn wide(table: &Table) -> impl Iterator<Item = (String, String)> {
-    table.rows.iter().flat_map(|row| {
-        let name = match row.note.trim_end() {
-            "" => row.name.clone(),
-            note => code(note),
-        };
-        let values = table.columns.iter().skip(1).zip(&row.values);
-        values.filter_map(move |(column, value)| {
-            Some((format!("{name}, {column}"), number((*value)?)))
-        })
-    })
 }
 
 /// Bars are columns in tables, even in code.

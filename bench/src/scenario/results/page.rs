@@ -1,14 +1,12 @@
 //! The page as it is written: the part for users, then for each family a table and the text below it.
 
 use super::families::{FAMILIES, Family, place};
-use super::headlines::{HEADING, HEADLINES};
 
 /// Lines of every table, above the figures.
 pub const MEASURED: &str = "measured";
 pub const MACHINE: &str = "machine";
-pub const LOAD: &str = "load average before";
 pub const OPTIONS: &str = "options";
-const ABOUT: [&str; 4] = [MEASURED, MACHINE, LOAD, OPTIONS];
+const ABOUT: [&str; 3] = [MEASURED, MACHINE, OPTIONS];
 
 /// The last run of a scenario.
 pub struct Column {
@@ -61,40 +59,19 @@ impl Page {
     }
 
     pub fn text(&self) -> String {
-        let mut text = self.head_with_headlines();
+        let mut text = format!("{}\n", self.head);
         for (family, section) in FAMILIES.iter().zip(&self.sections) {
-            if section.columns.is_empty() {
+            if section.columns.is_empty() && section.text.is_empty() {
                 continue;
             }
-            text.push_str(&format!(
-                "\n## {}\n\n{}",
-                family.title,
-                section.table(family)
-            ));
+            text.push_str(&format!("\n## {}\n", family.title));
+            if !section.columns.is_empty() {
+                text.push_str(&format!("\n{}", section.table(family)));
+            }
             if !section.text.is_empty() {
                 text.push_str(&format!("\n{}\n", section.text));
             }
         }
-        text
-    }
-
-    /// The table below its heading is renewed. All else in the head is written by hand.
-    fn head_with_headlines(&self) -> String {
-        let head = format!("{}\n", self.head);
-        let Some((above, below)) = head.split_once(HEADING) else {
-            return head;
-        };
-        let mut text = format!("{above}{HEADING}| figure | value | measured |\n|---|---|---|\n");
-        for &(what, name, figure) in HEADLINES {
-            let mut columns = self.sections.iter().flat_map(|section| &section.columns);
-            if let Some(column) = columns.find(|column| column.name == name)
-                && let (Some(value), Some(measured)) = (column.cell(figure), column.cell(MEASURED))
-            {
-                text.push_str(&line(what, [value, measured].into_iter()));
-            }
-        }
-        let lines = below.split_inclusive('\n');
-        text.extend(lines.skip_while(|row| row.starts_with('|')));
         text
     }
 }
@@ -168,9 +145,9 @@ pub fn line<'a>(first: &str, others: impl Iterator<Item = &'a str>) -> String {
 
 /// Of a line of a table. A bar that belongs to a text has a backslash before it.
 fn cells(line: &str) -> Vec<&str> {
-    let line = line.strip_prefix("| ").unwrap_or(line);
-    line.strip_suffix(" |")
-        .unwrap_or(line)
-        .split(" | ")
+    let bars = line.match_indices('|').map(|(at, _)| at);
+    let bars: Vec<usize> = bars.filter(|at| !line[..*at].ends_with('\\')).collect();
+    bars.windows(2)
+        .map(|pair| line[pair[0] + 1..pair[1]].trim())
         .collect()
 }

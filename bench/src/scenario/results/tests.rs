@@ -4,7 +4,7 @@ use clap::ValueEnum;
 
 use super::families::{FAMILIES, place};
 use super::*;
-use crate::scenario::{Measured, Scenario, TableRow, Target};
+use crate::scenario::{Measured, Scenario, Target};
 
 /// Bytes of RESULTS.md at most: it is one page.
 const PAGE: usize = 28_000;
@@ -22,7 +22,6 @@ fn machine() -> Machine {
         kernel: "6.18.44-generic".into(),
         commit: "abc".into(),
         date: "2026-11-27".into(),
-        load_before: "0.10".into(),
     }
 }
 
@@ -71,8 +70,8 @@ fn every_scenario_has_one_place() {
         let of = families.filter(|family| family.scenarios.contains(scenario));
         assert_eq!(of.count(), 1, "{}", scenario.name());
     }
-    assert_eq!(place("queries-600000-3"), place("queries"));
-    assert_eq!(place("rate-http-2"), None);
+    assert_eq!(place("steady-process-4000"), place("steady"));
+    assert_eq!(place("full-http-2"), None);
 }
 
 #[test]
@@ -81,14 +80,13 @@ fn a_run_takes_the_place_of_the_one_before() -> Result<(), Error> {
     let path = folder.path().join("RESULTS.md");
     let both = [
         one(Scenario::FullHttp, "ack p99", 4.0),
-        one(Scenario::RateHttp, "ack p99", 12.0),
+        one(Scenario::Everyday, "ack p99", 12.0),
     ];
     let first = written(&path, "", &both)?;
-    let expected = "# Results\n\n## Ingest\n\n\
-        | figure | rate-http | full-http |\n|---|---|---|\n\
+    let expected = "# Results\n\n## Everyday load\n\n\
+        | figure | everyday | full-http |\n|---|---|---|\n\
         | measured | 2026-11-27, abc, 1 run | 2026-11-27, abc, 1 run |\n\
         | machine | 2 × Intel Xeon @ 2.00GHz, 24 GiB, Linux 6.18.44 | 2 × Intel Xeon @ 2.00GHz, 24 GiB, Linux 6.18.44 |\n\
-        | load average before | 0.10 | 0.10 |\n\
         | ack p99, ms | 12 | 4 |\n";
     assert_eq!(first, expected);
     assert_eq!(written(&path, "", &both)?, first);
@@ -97,15 +95,15 @@ fn a_run_takes_the_place_of_the_one_before() -> Result<(), Error> {
     let by_hand = format!("{head}\nThe disk limits it.\n\nNothing else.\n\n## Gone\n\nOld.\n");
     fs::write(&path, by_hand).map_err(Error::io("write"))?;
     let again = [
-        one(Scenario::RateHttp, "ack p50", 8.0),
+        one(Scenario::Everyday, "small: ack p99", 8.0),
         one(Scenario::Start, "start to ready", 9.0),
     ];
     let second = written(&path, "--seconds 5", &again)?;
     assert!(
-        second.starts_with("# Results\n\nOne machine.\n\n## Ingest\n"),
+        second.starts_with("# Results\n\nOne machine.\n\n## Everyday load\n"),
         "{second}"
     );
-    let rows = "| options | `--seconds 5` |  |\n| ack p50, ms | 8 |  |\n| ack p99, ms |  | 4 |\n\n\
+    let rows = "| options | `--seconds 5` |  |\n| small: ack p99, ms | 8 |  |\n| ack p99, ms |  | 4 |\n\n\
         The disk limits it.\n\nNothing else.\n\n## Start\n";
     assert!(second.contains(rows), "{second}");
     assert!(!second.contains("Gone"), "{second}");
@@ -114,22 +112,17 @@ fn a_run_takes_the_place_of_the_one_before() -> Result<(), Error> {
 }
 
 #[test]
-fn the_main_figures_follow_the_runs() -> Result<(), Error> {
-    let folder = tempfile::tempdir().map_err(Error::io("folder"))?;
-    let path = folder.path().join("RESULTS.md");
-    let head = "# Results\n\n## Current figures\n\n| old | 1 |\n\n## Method\n\n| by hand |\n";
-    fs::write(&path, head).map_err(Error::io("write"))?;
-    for value in [3.0, 4.0] {
-        let run = one(Scenario::Steady, "ack p99", value).named("steady-process-50000");
-        let text = written(&path, "", &[run])?;
-        let expected = format!(
-            "# Results\n\n## Current figures\n\n| figure | value | measured |\n|---|---|---|\n\
-             | There: acknowledgement p99, ms | {value} | 2026-11-27, abc, 1 run |\n\n\
-             ## Method\n\n| by hand |\n\n## Steady state\n"
-        );
-        assert!(text.starts_with(&expected), "{text}");
-    }
-    Ok(())
+fn columns_and_tables_can_be_deleted_by_hand() {
+    let page = |table: &str| {
+        format!("# Results\n\n## Method\n\n| by hand |\n\n## Start\n\n{table}Text.\n")
+    };
+    let rewritten = |table: &str| Page::read(&page(table)).text();
+    assert_eq!(rewritten(""), page(""));
+    assert_eq!(rewritten("| figure |\n|---|\n| measured |\n\n"), page(""));
+    let ragged =
+        "|figure| start |\n|---|---|---|\n| options | `a\\|b`|\n| spans in the log | |\n\n";
+    let tidy = "| figure | start |\n|---|---|\n| options | `a\\|b` |\n\n";
+    assert_eq!(rewritten(ragged), page(tidy));
 }
 
 #[test]
@@ -158,46 +151,16 @@ fn figures_stand_in_the_order_of_their_family() -> Result<(), Error> {
 }
 
 #[test]
-fn queries_are_named_by_their_text() -> Result<(), Error> {
-    let folder = tempfile::tempdir().map_err(Error::io("folder"))?;
-    let path = folder.path().join("RESULTS.md");
-    let table = Table {
-        columns: vec!["query", "p50 ms", "cold ms", "text"],
-        rows: vec![TableRow {
-            name: "rate".into(),
-            values: vec![Some(1.5), None],
-            note: "{} | rate() ".into(),
-        }],
-    };
-    let summary = Summary::new(Scenario::Queries, &[vec![]]).with_table(table);
-    let both = [
-        summary.clone().named("queries-3-1"),
-        summary.named("queries-3-2"),
-    ];
-    let text = written(&path, "", &both)?;
-    assert!(
-        text.contains("| figure | queries-3-1 | queries-3-2 |\n"),
-        "{text}"
-    );
-    assert!(
-        text.ends_with("| `{} \\| rate()`, p50 ms | 1.50 | 1.50 |\n"),
-        "{text}"
-    );
-    assert_eq!(written(&path, "", &both)?, text);
-    Ok(())
-}
-
-#[test]
 fn a_command_is_told_by_what_decides_figures() {
     let deciding = |line: &str| deciding(line.split_whitespace().map(str::to_owned));
     let line =
-        "--only fair --seconds 15 --results=bench/RESULTS.md --repeat 3 --data /mnt --rate=9";
-    assert_eq!(deciding(line), "--seconds 15 --rate=9");
+        "--only everyday --seconds 15 --results=bench/RESULTS.md --repeat 3 --data /mnt --shards=9";
+    assert_eq!(deciding(line), "--seconds 15 --shards=9");
     assert_eq!(deciding("--only"), "");
     for line in [
-        "--baseline /old/vivace --rate=9",
-        "--baseline=/old --rate=9",
+        "--baseline /old/vivace --shards=9",
+        "--baseline=/old --shards=9",
     ] {
-        assert_eq!(deciding(line), "--baseline … --rate=9");
+        assert_eq!(deciding(line), "--baseline … --shards=9");
     }
 }

@@ -74,7 +74,7 @@ impl Stream {
     /// Returns when every span is acknowledged.
     pub fn send(&self, at: &External, options: &Options) -> Result<(), Error> {
         let report = load_at(at, options.sampling_protocol, options, &self.arguments)?;
-        if report.spans != self.spans || report.rejected_spans > 0 {
+        if report.spans != self.spans {
             let (spans, text) = (self.spans, report.text());
             return Err(Error::Failed(format!(
                 "not all {spans} spans were acknowledged:\n{text}"

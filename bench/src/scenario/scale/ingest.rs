@@ -14,7 +14,7 @@ use crate::load::Process;
 use crate::scenario::bucket::Bucket;
 use crate::scenario::connection::Connection;
 use crate::scenario::cpu::cpu_time;
-use crate::scenario::queries::post;
+use crate::scenario::export::post;
 use crate::scenario::{Error, Options, Server, Setup};
 
 pub const TENANT: &str = "single-tenant";
@@ -109,7 +109,7 @@ impl Subject {
             skips_settling: true,
             ..Setup::default()
         };
-        let server = Server::start_with(options, &setup)?;
+        let server = Server::start_with(&options.without_tenant_limits(), &setup)?;
         let pid = server.at().pid;
         let (began, idle) = (Instant::now(), cpu_time(pid)?);
         send(&server, requests, request_spans)?;

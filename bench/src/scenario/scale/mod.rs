@@ -34,11 +34,6 @@ const NO_SIDECARS: &str = "querier: {read_sidecars: false}\n";
 /// No further round of a query begins after this time.
 const LONG: Duration = Duration::from_secs(5);
 
-/// A table for each size and phase, then the main figures.
-pub fn scale(options: &Options) -> Result<Vec<Summary>, Error> {
-    in_kept_folder(options, |keep| measure_sizes(options, &keep.join("fleet")))
-}
-
 /// Calls `run` with the absolute path of `--scale-keep`, or of a temporary folder.
 pub fn in_kept_folder(
     options: &Options,
@@ -52,11 +47,12 @@ pub fn in_kept_folder(
     run(&keep.canonicalize().map_err(Error::at(keep))?)
 }
 
-fn measure_sizes(options: &Options, keep: &Path) -> Result<Vec<Summary>, Error> {
+/// A table for each size and phase, then the main figures. Buckets are kept below `keep`.
+pub fn scale(options: &Options, keep: &Path) -> Result<Vec<Summary>, Error> {
     let scale = &options.scale;
     let (mut sizes, mut problems) = (Vec::new(), Vec::new());
     for &spans in &scale.scale_spans {
-        let dataset = Dataset::open(keep, spans, scale.scale_hour_spans)?;
+        let dataset = Dataset::open(&keep.join("fleet"), spans, scale.scale_hour_spans)?;
         sizes.push(measure_size(options, &dataset, &mut problems)?);
     }
     let summaries = report::summaries(&sizes);

@@ -51,24 +51,17 @@ impl Size {
         let mean = |values: Option<Vec<f64>>| Some(geometric_mean(values?.into_iter()));
         let worst = |values: Option<Vec<f64>>| values?.into_iter().reduce(f64::max);
         let ratio = |query: &Query| Some(of(Cold, CPU)(query)? / self.value((Clickhouse, OWN, query.name), CPU)?);
-        let needles = QUERIES.iter().filter(|query| query.name.ends_with("needle"));
-        let ingested = self.ingested[binary].as_ref();
         let figures = [
             ("spans", "", Some(self.spans)),
             ("cold CPU", "ns/span", mean(all(Cold, CPU))),
             ("to ClickHouse", "", mean(in_sql().map(ratio).collect())),
             ("the worst to ClickHouse", "", worst(in_sql().map(ratio).collect())),
-            ("local disk", "s", mean(all(Cold, TIME)).map(|ms| ms / 1e3)),
-            ("object store", "s", mean(all(Remote, TIME)).map(|ms| ms / 1e3)),
+            ("cold, object store", "ms", mean(all(Remote, TIME))),
+            ("cold, local disk", "ms", mean(all(Cold, TIME))),
             ("sum of requests", "", in_sql().map(of(Remote, REQUESTS)).sum()),
             ("sum of reads", "B/span", in_sql().map(of(Remote, BYTES)).sum()),
             ("CPU without sidecars", "ns/span", mean(all(Scan, CPU))),
-            ("warm", "ms", mean(all(Warm, TIME))),
-            ("`compare()`, CPU", "ns/span", self.value((Cold, binary, "comparison"), CPU)),
-            ("the worst needle", "B/span", worst(needles.map(of(Remote, BYTES)).collect())),
-            ("ingest CPU", "us/span", ingested.map(|one| one.cpu_seconds * 1e6 / self.spans)),
-            ("peak RSS", "MiB", ingested.map(|one| one.peak_rss as f64 / MIB)),
-            ("bucket", "B/span", ingested.map(|one| one.bytes as f64 / self.spans)),
+            ("warm, local disk", "ms", mean(all(Warm, TIME))),
         ];
         let measured = figures.into_iter().filter_map(|(name, unit, value)| {
             Some(Measured::new(format!("{prefix}{name}"), unit, value?))
@@ -118,8 +111,8 @@ pub fn summaries(sizes: &[Size]) -> Vec<Summary> {
         let runs = (0..size.ingested.len()).map(|binary| size.figures(binary, prefix));
         figures.extend(beside_baseline(runs.collect(), &AIMS));
         for (name, phase) in [
-            ("cold, local disk", Cold),
             ("cold, object store", Remote),
+            ("cold, local disk", Cold),
             ("cold, without sidecars", Scan),
             ("warm, local disk", Warm),
         ] {
@@ -215,6 +208,18 @@ mod tests {
         assert!(page.contains("| the worst to ClickHouse | 4 |"), "{page}");
         assert!(page.contains("| 6M: sum of requests | 34 |"), "{page}");
         assert!(details.contains("| errors | 2 | 0.50 | 12 | 3 | 2 | 0 |\n"));
+    }
+
+    #[test]
+    fn a_baseline_is_on_neither_page() {
+        let mut both = size();
+        both.ingested.push(both.ingested[OWN].clone());
+        both.costs
+            .insert((Cold, BASELINE, "errors"), Cost::default());
+        assert_eq!(
+            page_with(&summaries(&[both])),
+            page_with(&summaries(&[size()]))
+        );
     }
 
     #[test]

@@ -2,12 +2,12 @@
 
 use std::fs;
 use std::net::{SocketAddr, TcpStream};
+use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
 use super::processes::Processes;
 use crate::load::Process;
-use crate::scenario::cluster::kafka_home;
 use crate::scenario::cpu::cpu_time;
 use crate::scenario::scale::entries;
 use crate::scenario::server::free_ports;
@@ -16,6 +16,14 @@ use crate::scenario::{Error, Options};
 const DATA: &str = "data";
 /// What `kafka-storage format` writes. The ID is 16 bytes in base64.
 const IDENTITY: &str = "version=1\ncluster.id=dml2YWNlLWJlbmNoLTAwMQ\nnode.id=1\n";
+
+/// The Kafka that was named, or that of the tests.
+fn kafka_home(options: &Options) -> Result<PathBuf, Error> {
+    let named = options.kafka_home.clone();
+    let home = named.or_else(|| std::env::var_os("VIVACE_TEST_KAFKA").map(PathBuf::from));
+    let missing = "a cluster needs Apache Kafka: --kafka-home names its folder";
+    home.ok_or_else(|| Error::Failed(missing.into()))
+}
 
 pub struct Broker {
     processes: Processes,

@@ -7,7 +7,7 @@ use super::deployment::{
     BLOCKS, BUILDER, KEEP_COMPACTED, LIVE_STORE, Phase, REPLICA, SCHEDULER, WORKER,
 };
 use super::options::{Layout, SteadyOptions};
-use crate::scenario::server::{NO_LIMITS, some_free_ports};
+use crate::scenario::server::some_free_ports;
 use crate::scenario::{Error, Options};
 
 const FRONTEND: &str = "query-frontend";
@@ -87,6 +87,7 @@ fn members(options: &Options, layout: Layout, phase: Phase) -> Vec<(String, &'st
 pub struct Cluster {
     steady: SteadyOptions,
     shards: usize,
+    tenant_limits: &'static str,
     layout: Layout,
     folder: PathBuf,
     kafka: SocketAddr,
@@ -109,6 +110,7 @@ impl Cluster {
         Ok(Self {
             steady: options.steady.clone(),
             shards: options.shards,
+            tenant_limits: options.tenant_limits(),
             layout,
             folder: folder.to_owned(),
             kafka,
@@ -188,6 +190,10 @@ impl Cluster {
             );
             processors = "metrics_generator: {processors: [span-metrics, service-graphs]}, ";
         }
+        let overrides = match [processors, self.tenant_limits].concat().strip_suffix(", ") {
+            Some(entries) => format!("overrides: {{defaults: {{{entries}}}}}\n"),
+            None => String::new(),
+        };
         format!(
             "target: {target}\n\
              memory: {{limit: {limit}}}\n\
@@ -206,7 +212,7 @@ impl Cluster {
              backend_worker: {{{backoff}{scheduler}{KEEP_COMPACTED}}}\n\
              backend_scheduler: {{local_work_path: '{folder}/{name}/scheduler'}}\n\
              storage: {{trace: {{{poll}backend: local, local: {{path: '{folder}/{BLOCKS}'}}, wal: {{path: '{folder}/{name}/wal'}}}}}}\n\
-             overrides: {{defaults: {{{processors}{NO_LIMITS}}}}}\n"
+             {overrides}"
         )
     }
 }

@@ -6,11 +6,10 @@ use std::time::{Duration, Instant};
 
 use super::deployment::{BUILDER, Deployment, SCHEDULER, SINGLE, WORKER};
 use super::options::SteadyOptions;
-use crate::load::Process;
+use crate::load::{Process, Thread};
 use crate::scenario::Error;
 use crate::scenario::bucket::Bucket;
 use crate::scenario::cpu::cpu_time;
-use crate::scenario::stages::waiting;
 use crate::scenario::summary::{MIB, Measured};
 
 pub const CPU: &str = "CPU";
@@ -107,7 +106,7 @@ impl<'a> Meter<'a> {
             _ => LATE_QUIET + PUBLISHED_AFTER,
         };
         let mut last = Progress::of(self.deployment)?;
-        let (mut changed, mut end) = (began, None::<Instant>);
+        let (mut changed, mut worked, mut end) = (began, began, None::<Instant>);
         self.look(true)?;
         while end.is_none_or(|end| Instant::now() < end) {
             std::thread::sleep(LOOK);
@@ -117,6 +116,11 @@ impl<'a> Meter<'a> {
                 (last, changed) = (progress, Instant::now());
             }
             let has_work = self.look(has_changed || !progress.is_idle(spans))?;
+            if has_work {
+                worked = Instant::now();
+            } else if worked.elapsed() >= QUIET && is_one_merged_block(self.deployment) {
+                break;
+            }
             let is_due = match options.steady_late {
                 true => progress.is_idle(spans) && changed.elapsed() >= late_quiet,
                 false => began.elapsed() >= wait,
@@ -169,6 +173,12 @@ impl<'a> Meter<'a> {
     }
 }
 
+/// Then no further merge can become due. A bucket that changes while it is read is not at rest.
+fn is_one_merged_block(deployment: &Deployment) -> bool {
+    let bucket = deployment.bucket().and_then(|path| Bucket::read(&path));
+    bucket.is_ok_and(|bucket| bucket.blocks == 1 && bucket.replaced_bytes > 0)
+}
+
 /// Microseconds for each span.
 pub fn micros(time: Duration, spans: u64) -> f64 {
     time.as_secs_f64() * 1e6 / spans.max(1) as f64
@@ -187,6 +197,19 @@ fn stages(deployment: &Deployment, spans: u64) -> Result<Vec<Measured>, Error> {
     }
     figures.extend(waiting(single.pid));
     Ok(figures)
+}
+
+/// How much of the time in which shards had something to do they had no CPU, since the server's start: by so much at most the stages'
+/// times are too long.
+fn waiting(pid: u32) -> Option<Measured> {
+    let mut threads = Process::threads(pid);
+    threads.retain(Thread::is_shard);
+    let cpu: Duration = threads.iter().map(|thread| thread.cpu).sum();
+    let waited: Option<Duration> = threads.iter().map(|thread| thread.waited).sum();
+    let waited = waited?.as_secs_f64();
+    let all = waited + cpu.as_secs_f64();
+    let share = (all > 0.0).then_some(100.0 * waited / all)?;
+    Some(Measured::new("shards ready but without a CPU", "%", share))
 }
 
 /// Of the largest process of each component.

@@ -22,6 +22,8 @@ pub const SCHEDULER: &str = "backend-scheduler";
 pub const BLOCKS: &str = "blocks";
 /// Compacted blocks are not deleted meanwhile, since they tell what was written.
 pub const KEEP_COMPACTED: &str = "compaction: {compacted_block_retention: 24h}";
+/// Reasons for discarding acknowledged spans. Others also count the probes that are refused until a partition is active.
+const LIMITS: [&str; 2] = ["live_traces_exceeded", "trace_too_large"];
 
 /// What a deployment is started for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -168,6 +170,23 @@ impl Deployment {
             }
         }
         Ok(sums)
+    }
+
+    /// Fails if spans were discarded after their acknowledgement, as they are in a cluster.
+    pub fn check_discards(&self) -> Result<(), Error> {
+        for member in &self.members {
+            let reasons = member
+                .samples()?
+                .by("tempo_discarded_spans_total", "reason");
+            let mut limited = reasons
+                .iter()
+                .filter(|(reason, _)| LIMITS.contains(&reason.as_str()));
+            if let Some((reason, spans)) = limited.find(|(_, spans)| **spans > 0.0) {
+                let target = member.target;
+                return Err(Error::Refused(format!("{spans} by {target}, as {reason}")));
+            }
+        }
+        Ok(())
     }
 
     pub fn bucket(&self) -> Result<PathBuf, Error> {

@@ -5,6 +5,7 @@ mod cluster;
 mod cost;
 mod deployment;
 mod options;
+mod probe;
 pub(super) mod processes;
 mod searches;
 mod serial;
@@ -22,15 +23,15 @@ pub(super) use self::deployment::{Deployment, Phase};
 use self::options::LAST_MERGES;
 pub(super) use self::options::Layout;
 pub use self::options::SteadyOptions;
+use self::probe::look;
+pub(super) use self::probe::taken_in;
 pub(super) use self::searches::counted;
 use self::searches::{ALL_SEARCHES, Asked, count};
-use self::traffic::Traffic;
+use self::traffic::{Source, Traffic};
 pub(super) use self::whole_traces::DESCENDANTS;
-use super::cluster::{look, taken_in};
 use super::connection::Connection;
 use super::summary::{Aim, Measured, beside_baseline, quantile};
 use super::{Error, Options, Scenario, Summary};
-use crate::data::shop::CHUNK_SPANS;
 
 const KAFKA_CPU: &str = "Kafka's CPU";
 const PROCESS_AIMS: &[(&str, Aim)] = &[
@@ -52,7 +53,8 @@ const WINDOW: u64 = 3_600;
 /// The span that tells that a deployment takes spans.
 const PROBE_SPANS: u64 = 1;
 
-/// A summary for each layout. Each runs once.
+/// A summary for each layout and phase. Each phase has new processes of Vivace, so that searches add nothing to the cost of ingest.
+/// The first warms the brokers up.
 pub fn steady(options: &Options) -> Result<Vec<Summary>, Error> {
     let steady = &options.steady;
     let programs = options.programs()?;
@@ -71,9 +73,19 @@ pub fn steady(options: &Options) -> Result<Vec<Summary>, Error> {
             programs: &programs,
             brokers: brokers.collect::<Result<_, _>>()?,
         };
-        let name = format!("steady-{name}-{}", run.rate);
-        let figures = beside_baseline(run.figures(&name)?, aims);
-        summaries.push(Summary::new(Scenario::Steady, &[figures]).named(&name));
+        let name = format!("steady-{name}-{}{}", run.rate, steady.suffix(layout));
+        let mut add = |name: &str, figures| {
+            let figures = beside_baseline(figures, aims);
+            summaries.push(Summary::new(Scenario::Steady, &[figures]).named(name));
+        };
+        if steady.steady_search_after > 0 {
+            eprintln!("  {name}: searches");
+            add(&format!("{name}-searches"), run.searches()?);
+        }
+        if steady.steady_seconds > 0 {
+            eprintln!("  {name}: ingest");
+            add(&name, run.ingest()?);
+        }
     }
     if (1..WINDOW).contains(&steady.steady_seconds) {
         eprintln!(
@@ -106,26 +118,15 @@ struct Run<'a> {
 }
 
 impl Run<'_> {
-    /// Each phase has new processes of Vivace, so that searches add nothing to the cost of ingest. The first warms the brokers up.
-    fn figures(&self, name: &str) -> Result<Vec<Vec<Measured>>, Error> {
-        let steady = &self.options.steady;
-        let mut searches = vec![Vec::new(); self.programs.len()];
-        let mut figures = searches.clone();
-        if steady.steady_search_after > 0 {
-            eprintln!("  {name}: searches");
-            searches = self.searches()?;
+    /// Without tenant limits, the metric counts requests that met backpressure and were sent again.
+    fn check_discards(&self, deployments: &[Deployment]) -> Result<(), Error> {
+        match self.options.no_tenant_limits {
+            true => Ok(()),
+            false => deployments.iter().try_for_each(Deployment::check_discards),
         }
-        if steady.steady_seconds > 0 {
-            eprintln!("  {name}: ingest");
-            figures = self.ingest()?;
-        }
-        for (figures, searches) in figures.iter_mut().zip(searches) {
-            figures.extend(searches);
-        }
-        Ok(figures)
     }
 
-    fn start(&self, phase: Phase) -> Result<(Vec<Deployment>, Traffic), Error> {
+    fn start(&self, phase: Phase, source: Source) -> Result<(Vec<Deployment>, Traffic), Error> {
         let mut deployments = Vec::new();
         for (at, program) in self.programs.iter().enumerate() {
             deployments.push(match self.brokers.get(at) {
@@ -142,12 +143,13 @@ impl Run<'_> {
                 .map_err(|error| deployment.failure(&error.to_string()))?;
         }
         let addresses = deployments.iter().map(|one| one.otlp.clone());
-        let traffic = Traffic::new(self.rate, age, addresses);
+        let mut traffic = Traffic::new(source, self.rate, age, addresses);
+        traffic.senders.retries = self.options.no_tenant_limits;
         Ok((deployments, traffic))
     }
 
     fn searches(&self) -> Result<Vec<Vec<Measured>>, Error> {
-        let (deployments, traffic) = self.start(Phase::Searches)?;
+        let (deployments, traffic) = self.start(Phase::Searches, Source::Shop)?;
         let steady = &self.options.steady;
         let measure = || -> Result<(Vec<Vec<f64>>, Asked), Error> {
             let length = Duration::from_secs(steady.steady_search_after);
@@ -161,7 +163,9 @@ impl Run<'_> {
             let sending = scope.spawn(|| traffic.send(Duration::MAX));
             let measured = measure();
             traffic.stop();
-            joined(sending).and(measured)
+            joined(sending)?;
+            self.check_discards(&deployments)?;
+            measured
         })?;
         drop(deployments);
         asked.check(&traffic)?;
@@ -177,13 +181,13 @@ impl Run<'_> {
     }
 
     fn ingest(&self) -> Result<Vec<Vec<Measured>>, Error> {
-        let (mut deployments, traffic) = self.start(Phase::Ingest)?;
+        let (mut deployments, traffic) = self.start(Phase::Ingest, Source::Fleet)?;
         let steady = &self.options.steady;
         let meters: Result<Vec<_>, _> = deployments.iter().map(Meter::start).collect();
         let before: Result<Vec<_>, _> = self.brokers.iter().map(Broker::cpu).collect();
         let (meters, before, began) = (meters?, before?, Instant::now());
         traffic.send(Duration::from_secs(steady.steady_seconds))?;
-        let spans = traffic.begun() * CHUNK_SPANS;
+        let spans = traffic.spans();
         let rate = spans as f64 / began.elapsed().as_secs_f64();
         let figures = (0..deployments.len()).map(|at| {
             let acks = traffic.ack_milliseconds(at);
@@ -201,6 +205,7 @@ impl Run<'_> {
             figures.push(Measured::new(KAFKA_CPU, "us/span", cpu));
             figures.push(Measured::new("Kafka's log", "B/span", bytes));
         }
+        self.check_discards(&deployments)?;
         let costs: Vec<Result<Vec<Measured>, Error>> = std::thread::scope(|scope| {
             let mut threads = Vec::new();
             for meter in meters {
@@ -208,6 +213,7 @@ impl Run<'_> {
             }
             threads.into_iter().map(joined).collect()
         });
+        self.check_discards(&deployments)?;
         let copies = match self.layout {
             Layout::Replicas => 3,
             Layout::Process | Layout::Cluster => steady.steady_zones,

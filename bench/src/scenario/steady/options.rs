@@ -74,6 +74,16 @@ impl SteadyOptions {
         })
     }
 
+    /// What tells a run's name from that of a plain one at the same rate.
+    pub(super) fn suffix(&self, layout: Layout) -> &'static str {
+        match layout {
+            Layout::Process => "",
+            _ if self.steady_sampling => "-sampling",
+            _ if self.steady_generator => "-generator",
+            _ => "",
+        }
+    }
+
     pub(super) fn partitions(&self, layout: Layout) -> u64 {
         match layout {
             Layout::Cluster => self.steady_partitions,

@@ -128,9 +128,9 @@ pub fn count(
     deployment: usize,
     others: u64,
 ) -> Result<f64, Error> {
-    let least = traffic.acknowledged(deployment) * CHUNK_SPANS + others;
+    let least = traffic.acknowledged(deployment) * traffic.source.chunk_spans() + others;
     let (counted, took) = counted(connection, traffic)?;
-    let expected: RangeInclusive<u64> = least..=traffic.begun() * CHUNK_SPANS + others;
+    let expected: RangeInclusive<u64> = least..=traffic.spans() + others;
     match expected.contains(&counted) {
         true => Ok(took),
         false => Err(Error::Failed(format!(
@@ -293,10 +293,16 @@ impl Found {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::scenario::steady::traffic::Source;
 
     #[test]
     fn wrong_answers_are_noticed() {
-        let traffic = Traffic::new(50_000, std::time::Duration::ZERO, std::iter::empty());
+        let traffic = Traffic::new(
+            Source::Shop,
+            50_000,
+            std::time::Duration::ZERO,
+            std::iter::empty(),
+        );
         let matching = matching(&searches(2), &traffic, 4);
         let (errors, absent, needle) = (&matching[0], &matching[1], &matching[2]);
         let is_right = |matching: &HashMap<u128, u64>, acknowledged: u64, traces: &[u128]| {

@@ -1,4 +1,4 @@
-//! The shop's spans at a fixed rate, as they happen. Each request is encoded once, and sent to every deployment.
+//! Spans at a fixed rate, as they happen. Each request is encoded once, and sent to every deployment.
 
 use std::collections::VecDeque;
 use std::io::Read;
@@ -10,16 +10,35 @@ use flate2::{Compression, read::GzEncoder};
 use vivace_shards::time::unix_nanos;
 
 use super::joined;
-use crate::data::shop::{self, CHUNK_SPANS, Window};
+use crate::data::fleet::{self, Encoder, Fleet};
+use crate::data::shop::{self, Window};
 use crate::scenario::Error;
 use crate::scenario::connection::Connection;
-use crate::scenario::queries::post;
+use crate::scenario::export::{post, post_once};
 
 pub const SEED: u64 = 20_261_229;
 /// Requests that may wait for a deployment. Beyond them the rate falls, for all deployments alike.
 const WAITING: usize = 256;
 /// Half of the services deliver their spans so much later, so block boundaries cut traces.
 const LAG: Duration = Duration::from_secs(1);
+/// Time to encode the first chunk, which must not count as latency.
+const LEAD: Duration = Duration::from_millis(50);
+
+/// Whose spans are sent.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Source {
+    Shop,
+    Fleet,
+}
+
+impl Source {
+    pub fn chunk_spans(self) -> u64 {
+        match self {
+            Self::Shop => shop::CHUNK_SPANS,
+            Self::Fleet => fleet::CHUNK_SPANS,
+        }
+    }
+}
 
 /// Who sends the requests, and how.
 #[derive(Clone, Copy)]
@@ -29,6 +48,8 @@ pub struct Senders {
     /// They get the chunks in turn. A single tenant has no name.
     pub tenants: u64,
     pub gzip: bool,
+    /// A refused request is sent again. Otherwise it fails the run.
+    pub retries: bool,
 }
 
 impl Senders {
@@ -82,6 +103,7 @@ impl Acknowledged {
 }
 
 pub struct Traffic {
+    pub source: Source,
     pub senders: Senders,
     /// Between two chunks.
     period: Duration,
@@ -96,15 +118,22 @@ pub struct Traffic {
 
 impl Traffic {
     /// `rate` is in spans per second. A trace has started `age` before it is sent.
-    pub fn new(rate: u64, age: Duration, addresses: impl Iterator<Item = Vec<String>>) -> Self {
+    pub fn new(
+        source: Source,
+        rate: u64,
+        age: Duration,
+        addresses: impl Iterator<Item = Vec<String>>,
+    ) -> Self {
         let receivers = addresses.map(|address| (address, Mutex::default()));
         Self {
+            source,
             senders: Senders {
                 connections: 16,
                 tenants: 1,
                 gzip: false,
+                retries: false,
             },
-            period: Duration::from_nanos(CHUNK_SPANS * 1_000_000_000 / rate),
+            period: Duration::from_nanos(source.chunk_spans() * 1_000_000_000 / rate),
             from: unix_nanos() - age.as_nanos() as u64,
             begun: AtomicU64::new(0),
             is_stopped: AtomicBool::new(false),
@@ -124,6 +153,11 @@ impl Traffic {
     /// Chunks of which a request may have been sent.
     pub fn begun(&self) -> u64 {
         self.begun.load(SeqCst)
+    }
+
+    /// The spans of those chunks.
+    pub fn spans(&self) -> u64 {
+        self.begun() * self.source.chunk_spans()
     }
 
     /// A deployment has acknowledged all spans of the chunks before this one.
@@ -168,7 +202,8 @@ impl Traffic {
     }
 
     fn generate(&self, length: Duration, queues: &[flume::Sender<Request>]) {
-        let began = Instant::now();
+        let mut fleet = (self.source == Source::Fleet).then(|| Encoder::new(Fleet::new(SEED)));
+        let began = Instant::now() + LEAD;
         let queue = |chunk: u64, due: Instant, body: Vec<u8>| {
             let body = Arc::new(body);
             let request = Request { chunk, due, body };
@@ -182,8 +217,11 @@ impl Traffic {
         let lag = LAG.div_duration_f64(self.period) as usize;
         let (mut late, mut due, mut chunk) = (VecDeque::new(), began, 0);
         while began.elapsed() < length && !self.is_stopped.load(SeqCst) {
-            let [first, second] =
-                shop::chunk(SEED, chunk, self.window(chunk)).map(|body| self.senders.encode(body));
+            let bodies = match &mut fleet {
+                Some(fleet) => fleet.chunk(chunk, self.window(chunk)),
+                None => shop::chunk(SEED, chunk, self.window(chunk)),
+            };
+            let [first, second] = bodies.map(|body| self.senders.encode(body));
             late.push_back((chunk, second));
             self.begun.store(chunk + 1, SeqCst);
             sleep_until(due);
@@ -216,7 +254,10 @@ impl Traffic {
         }
         for request in requests.iter() {
             self.senders.set_tenant(&mut connection, request.chunk);
-            post(&mut connection, &request.body)?;
+            match self.senders.retries {
+                true => post(&mut connection, &request.body)?,
+                false => post_once(&mut connection, &request.body)?,
+            }
             let took = request.due.elapsed().as_secs_f64() * 1e3;
             let mut acknowledged = self.of(deployment);
             acknowledged.add(request.chunk);

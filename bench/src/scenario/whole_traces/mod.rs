@@ -59,7 +59,7 @@ pub struct WholeTracesOptions {
         long,
         value_enum,
         value_delimiter = ',',
-        default_value = "local,remote"
+        default_value = "remote,local"
     )]
     pub traces_places: Vec<Place>,
     /// The memory.limit of the server that it queries, in MiB.
