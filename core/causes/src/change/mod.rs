@@ -89,6 +89,8 @@ pub struct Change {
     urgency: Urgency,
     /// The `deploys` that are no nearer to another change of their service.
     own_deploys: Vec<Deploy>,
+    /// The services that got slower or failed more, such as the callers of the cause.
+    affected: BTreeSet<Box<str>>,
 }
 
 /// The changes of a range, the most urgent first.
@@ -218,6 +220,12 @@ impl Searched<'_> {
         };
         let [baseline, observed] = totals.map(|side| shown.value(rise.signal, side));
         let is_noisy = self.episodes.iter().any(|other| other.timing().is_brief);
+        let affected = BTreeSet::from_iter(
+            episode
+                .signs
+                .iter()
+                .map(|sign| sign.operation.service.clone()),
+        );
         Change {
             report: ChangeReport {
                 changed_at: period.start,
@@ -235,13 +243,8 @@ impl Searched<'_> {
                 series: shown.chart(rise.signal),
             },
             sides,
-            real_tails: is_noisy.then(|| {
-                episode
-                    .signs
-                    .iter()
-                    .map(|sign| sign.operation.service.clone())
-                    .collect()
-            }),
+            real_tails: is_noisy.then(|| affected.clone()),
+            affected,
             deploys,
             filter: format!("{{ {} }}", spans.conditions(false)),
             is_in_sample: self.timelines[0]
@@ -333,9 +336,15 @@ impl Changes {
                     .iter()
                     .any(|finding| finding.service == deploy.service)
         };
-        change.report.deploy = change.own_deploys.iter().find(has_part).cloned();
-        if let (Some(deploy), Some(place)) =
-            (&change.report.deploy, &first.findings[0].concentrated_in)
+        let of_affected = || {
+            change
+                .own_deploys
+                .iter()
+                .find(|deploy| change.affected.contains(&*deploy.service))
+        };
+        let of_cause = change.own_deploys.iter().find(has_part);
+        change.report.deploy = of_cause.or_else(of_affected).cloned();
+        if let (Some(deploy), Some(place)) = (of_cause, &first.findings[0].concentrated_in)
             && (&*place.attribute, &place.value) == (PLACE_ATTRIBUTES[0], &deploy.version)
             && place.share >= WHOLE_SHARE
         {
