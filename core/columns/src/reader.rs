@@ -18,7 +18,7 @@ pub struct FieldReader<'c> {
     links: Option<&'c Members>,
     /// Spans in order ask for the same trace again and again.
     trace_of_span: Option<Vec<u32>>,
-    /// What spans without an event or link have (traceql.md, accident 30).
+    /// What spans without an event or link have.
     without: Option<Static>,
 }
 

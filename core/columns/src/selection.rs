@@ -12,7 +12,7 @@ pub struct Selection {
     pub event_of_span: HashMap<u32, u32>,
     /// The same for links.
     pub link_of_span: HashMap<u32, u32>,
-    /// The last event for which the filter was true: answers list its values (traceql.md, accident 29).
+    /// The last event for which the filter was true: answers list its values.
     pub last_event_of_span: HashMap<u32, u32>,
     pub last_link_of_span: HashMap<u32, u32>,
 }

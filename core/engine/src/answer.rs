@@ -45,7 +45,7 @@ impl AnswerOptions {
 /// A field of listed spans.
 struct Listed<'c> {
     name: Arc<str>,
-    /// What spans without an event or link have (traceql.md, accident 30).
+    /// What spans without an event or link have.
     without: Option<Static>,
     /// With whether they are dedicated.
     columns: Vec<(&'c Cells, bool)>,

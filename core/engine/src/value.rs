@@ -308,7 +308,7 @@ fn integers<'c>(op: Arithmetic, a: i64, b: i64) -> Result<Val<'c>, QueryError> {
         Arithmetic::Mod if b == 0 => return Err(QueryError::ModuloByZero),
         Arithmetic::Div => a.wrapping_div(b),
         Arithmetic::Mod => a.wrapping_rem(b),
-        // a to the power of b (accident 26); what is no integer or too large is a double.
+        // a to the power of b; what is no integer or too large is a double.
         Arithmetic::Power => {
             let exponent = u32::try_from(b).ok();
             match exponent.and_then(|exponent| a.checked_pow(exponent)) {

@@ -1,7 +1,7 @@
 //! What `with(...)` asks for (traceql.md §2.7).
 //!
 //! A hint whose literal has the wrong type counts as absent; of several the first with the right type wins. Ratios out of range
-//! are ignored (accident 16 of traceql.md).
+//! are ignored.
 
 use crate::ast::{Hint, Query, Static};
 

@@ -345,7 +345,7 @@ async fn exists(
     Ok(Truth { yes, no: Some(no) })
 }
 
-/// Rows on which some column has not even the key: `.x = nil` is true where the span or the resource lacks it (accident 5).
+/// Rows on which some column has not even the key: `.x = nil` is true where the span or the resource lacks it.
 async fn lacks(
     field: &Field,
     chunk: &mut dyn Chunk,

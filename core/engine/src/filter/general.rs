@@ -403,7 +403,7 @@ impl<'c> Rows<'c> {
     }
 }
 
-/// What spans without an event or link have where a value is only read (traceql.md, accident 30).
+/// What spans without an event or link have where a value is only read.
 pub fn without_member<'c>(field: &Field) -> Val<'c> {
     match field {
         Field::Intrinsic(Intrinsic::EventName | Intrinsic::LinkTraceId) => Val::Text(&[]),

@@ -2,8 +2,7 @@
 
 use vivace_columns::Bitmap;
 
-/// Rows for which a condition is true, and those for which it is false. Rows in neither lack a value: no negation finds them
-/// (traceql.md, accident 2).
+/// Rows for which a condition is true, and those for which it is false. Rows in neither lack a value: no negation finds them.
 #[derive(Clone, Debug)]
 pub struct Truth {
     pub yes: Bitmap,

@@ -240,7 +240,7 @@ async fn first_candidates(
 }
 
 /// What `{}` means beside a structural operator: spans that are not in or below a cycle, and those that another condition of the query
-/// meets (traceql.md §5.3 R6, accident 6).
+/// meets (traceql.md §5.3 R6).
 async fn numbered(
     plan: &Plan,
     chunk: &mut dyn Chunk,

@@ -201,7 +201,7 @@ fn appendix_c_of_the_specification() {
             "A B",
         ),
         ("{ .tags = \"y\" }", "C"),
-        // Accident 4 has the plain meaning here: not every element differs.
+        // Not every element differs.
         ("{ .tags != \"y\" }", ""),
         ("{} | avg(duration) = 65ms", "A B C D"),
         ("{ nestedSetParent < 0 }", "A"),
@@ -347,7 +347,7 @@ fn structural_operators_take_one_spanset() {
 fn types_and_missing_values() {
     let ints = one([("i", Value::Int(5)), ("f", Value::Float(5.0))]);
     for (query, expected) in [
-        // Numbers compare as numbers (accident 27).
+        // Numbers compare as numbers.
         ("{ span.i = 5.0 }", "one"),
         ("{ span.i > 4.5 }", "one"),
         ("{ 4.5 < span.i }", "one"),
@@ -385,7 +385,6 @@ fn types_and_missing_values() {
 fn negation_finds_no_span_without_the_attribute() {
     let data = one([("a", Value::Int(3)), ("b", Value::Int(5))]);
     for (query, expected) in [
-        // Accident 2, the plain meaning.
         ("{ !(span.a = 1) }", "one"),
         ("{ !(span.none = 1) }", ""),
         ("{ !(span.a = 1) || span.b = 2 }", "one"),
@@ -393,20 +392,17 @@ fn negation_finds_no_span_without_the_attribute() {
         ("{ !(span.a = 3 && span.none = 1) }", ""),
         ("{ !(span.none + 1 = 2) }", ""),
         ("{ !(span.none =~ \"x\") }", ""),
-        // Accident 3 and 13.
         ("{ span.none || span.b = 5 }", "one"),
         ("{ true || span.none = 1 }", "one"),
         ("{ span.b = 5 || span.none }", "one"),
         // No boolean.
         ("{ span.a }", ""),
         ("{ !span.a }", ""),
-        // Accident 1.
         ("{ 2 < span.a }", "one"),
         ("{ 3 < span.a }", ""),
         ("{ 10 >= span.a }", "one"),
-        // Accident 26: the base stands on the left.
+        // The base stands on the left.
         ("{ span.a ^ 2 = 9 }", "one"),
-        // Accident 19.
         ("{ -span.none = 1 }", ""),
     ] {
         matches(&data, query, expected);
@@ -422,15 +418,15 @@ fn unscoped_attributes() {
     let resource = attributes([("x", Value::Int(2)), ("d", text("2"))]);
     let data = data([resource], vec![both, below]);
     for (query, expected) in [
-        // Accident 21: the span's value hides the resource's, in columns of their own too.
+        // The span's value hides the resource's, in columns of their own too.
         ("{ .x = 2 }", "below"),
         ("{ .x = 1 }", "both"),
         ("{ .d = \"2\" }", "below"),
-        // Accident 5: absent in span or in resource.
+        // Absent in span or in resource.
         ("{ .x = nil }", "below"),
         ("{ .service.name = nil }", "below both"),
         ("{ resource.service.name = \"\" }", "below both"),
-        // Accident 12: an attribute, not the intrinsic.
+        // An attribute, not the intrinsic.
         ("{ name = \"below\" && .name = \"below\" }", ""),
         ("{ name = \"below\" && .name = \"GET\" }", "below"),
     ] {
@@ -449,14 +445,12 @@ fn arrays() {
     ]);
     for (query, expected) in [
         ("{ span.arr = \"a\" }", "one"),
-        // Accident 4: no element equals.
+        // No element equals.
         ("{ span.arr != \"a\" }", ""),
         ("{ span.arr != \"c\" }", "one"),
         ("{ span.arr != nil && span.arr != \"a\" }", ""),
-        // Accident 17.
         ("{ span.arr = \"a\" || span.arr = \"b\" }", "one"),
         ("{ span.arr =~ \"b|c\" }", "one"),
-        // Accident 18.
         ("{ span.arr !~ \"b\" || span.single !~ \"b\" }", "one"),
         ("{ span.arr !~ \"b\" }", ""),
         ("{ span.arr > \"a\" }", "one"),
@@ -504,7 +498,7 @@ fn zero_divisors_fail() {
             assert_eq!(answer.unwrap_err(), error, "{query}");
         }
     }
-    // Accident 13: sides that don't matter fail nothing. Doubles never fail.
+    // Sides that don't matter fail nothing. Doubles never fail.
     matches(&data, "{ span.a = 2 && span.a / span.zero = 1 }", "");
     matches(&data, "{ span.a / 0.0 > 1 }", "one");
 }
@@ -527,7 +521,7 @@ fn events_and_links() {
         // R5: one and the same event.
         ("{ event:name = \"a\" && event.k = 1 }", "two"),
         ("{ event:name = \"a\" && event.k = 2 }", ""),
-        // Accident 11: filters look at events on their own.
+        // Filters look at events on their own.
         ("{ event:name = \"a\" } && { event:name = \"b\" }", "two"),
         ("{ event:name != \"a\" }", "two"),
         // Spans without events match no condition on them.
@@ -545,7 +539,7 @@ fn events_and_links() {
         ("{ link:spanID = \"00000000000000cd\" }", "two"),
         ("{ link:traceID != \"\" }", "two"),
         ("{ link.l && event.k = 2 }", "two"),
-        // Accident 30: where it is only read, there is something.
+        // Where it is only read, there is something.
         ("{} | by(event:name) | count() = 1", ""),
     ] {
         if query.starts_with("{} |") {
@@ -561,13 +555,12 @@ fn events_and_links() {
         all.find(|(key, _)| &**key == name).unwrap().1.clone()
     };
     let text = |text: &str| Static::String(text.into());
-    // Accident 29: the last one that met the conditions.
+    // The last one that met the conditions.
     assert_eq!(
         value("{ event:name =~ \"a|b\" }", "event:name", 0),
         text("b")
     );
     assert_eq!(value("{ event:name = \"a\" }", "event:name", 0), text("a"));
-    // Accident 30.
     assert_eq!(value("{} | select(event:name)", "event:name", 1), text(""));
     let since = value(
         "{} | select(event:timeSinceStart)",
@@ -600,12 +593,10 @@ fn ids() {
             "{ (trace:id = \"000b0000000000000000000000000001\") = true }",
             "one",
         ),
-        // Accident 9.
         ("{ span:id = \"00000000000000cd\" }", "one"),
         ("{ span:id = \"CD\" }", "one"),
         ("{ span:id != \"cd\" }", ""),
         ("{ \"0\" = span:parentID }", "one"),
-        // Accident 10.
         ("{ span:id > \"00000000000000ab\" }", "one"),
         ("{ span:id =~ \".*cd\" }", "one"),
         ("{ span:id =~ \"cd\" }", "one"),

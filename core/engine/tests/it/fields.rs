@@ -130,7 +130,7 @@ pub fn of_member(span: &Span, field: &Field, number: usize) -> Slot {
     }
 }
 
-/// What a span without events or links reads as where a field is only read (accident 30).
+/// What a span without events or links reads as where a field is only read.
 pub fn without_member(field: &Field) -> V {
     match field {
         Field::Intrinsic(Intrinsic::EventName | Intrinsic::LinkTraceId) => V::Text(String::new()),

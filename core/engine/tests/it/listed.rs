@@ -9,7 +9,7 @@ use vivace_traceql::Static;
 use crate::data::Value;
 use crate::examples::{attributes, data, matches, one, same_answer, span, text, worked_tree};
 
-/// Accident 8, and R7: a column of its own that has nothing reads as a text where it is listed whole or compared with another field.
+/// A column of its own that has nothing reads as a text where it is listed whole or compared with another field.
 #[test]
 fn dedicated_columns_that_are_missing() {
     let data = one([("a", text("nil"))]);

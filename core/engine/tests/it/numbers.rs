@@ -1,4 +1,4 @@
-//! Numbers compare as numbers, whatever their types (traceql.md, accident 27).
+//! Numbers compare as numbers, whatever their types.
 
 use crate::data::Value;
 use crate::examples::{attributes, data, event, matches, span};

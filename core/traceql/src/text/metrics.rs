@@ -74,7 +74,7 @@ impl fmt::Display for MetricsFunction {
                 }
                 f.write_str(")")
             }
-            // In full, so that two comparisons do not share a text (accident 23 of traceql.md).
+            // In full, so that two comparisons do not share a text.
             Self::Compare {
                 filter,
                 top,

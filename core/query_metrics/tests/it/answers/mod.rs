@@ -429,7 +429,7 @@ fn constant_false_filters() {
     let alone = plan(nothing(), request());
     assert!(alone.is_trivially_false() && alone.leaves()[0].is_trivially_false());
     assert!(alone.finish(&alone.new_partials()).series.is_empty());
-    // Accident 31: as an operand it counts nothing.
+    // As an operand it counts nothing.
     let sum = math(MathOp::Add, nothing(), leaf(MetricsFunction::Rate, &[]));
     let sum = plan(sum, request());
     assert!(!sum.is_trivially_false());
