@@ -34,5 +34,5 @@ pub use value::{ResourceId, ScopeId, StringId, Value, ValueType};
 pub use verify::VerifyError;
 pub use view::{
     AttributesView, Column, Durations, EventView, LinkView, ListView, OwnedAttributes,
-    ResourceView, ScopeView, SpanView, ValueView, View, prefetch,
+    ResourceView, ScopeView, SpanView, ValueView, View, prefetch, prefetch_bytes,
 };

@@ -1,5 +1,6 @@
 //! How large spans would be as OTLP: `max_bytes_per_trace` limits that size, and `traces_spanmetrics_size_total` counts it.
 
+use std::hint::select_unpredictable;
 use std::ops::Range;
 
 use crate::{
@@ -9,11 +10,16 @@ use crate::{
 
 /// Bytes of a varint.
 fn varint(value: u64) -> u64 {
-    u64::from((70 - (value | 1).leading_zeros()) / 7)
+    u64::from(((value | 1).ilog2() * 9 + 73) / 64)
 }
 
 /// Bytes of a length-delimited field with a one-byte tag.
 fn field(len: u64) -> u64 {
+    if len < 0x80 { 2 + len } else { long_field(len) }
+}
+
+#[cold]
+fn long_field(len: u64) -> u64 {
     1 + varint(len) + len
 }
 
@@ -34,10 +40,11 @@ pub struct Sizes<'a> {
     view: &'a View<'a>,
     /// By string id: bytes of the string as a field.
     strings: Vec<u32>,
-    /// Per pair of resource and scope met so far: its size.
-    contexts: Vec<((usize, usize), u64)>,
-    /// The pairs of the trace that is being measured.
-    seen: Vec<(usize, usize)>,
+    /// By index: the size of a resource or scope, or 0 until it is needed.
+    resources: Vec<u64>,
+    scopes: Vec<u64>,
+    /// The resources and scopes of the trace that is being measured, as pairs of indexes.
+    pairs: Vec<(u32, u32)>,
 }
 
 impl<'a> Sizes<'a> {
@@ -47,8 +54,9 @@ impl<'a> Sizes<'a> {
         Self {
             view,
             strings: strings.collect(),
-            contexts: Vec::new(),
-            seen: Vec::new(),
+            resources: vec![0; view.resource_count()],
+            scopes: vec![0; view.scope_count()],
+            pairs: Vec::new(),
         }
     }
 
@@ -66,20 +74,27 @@ impl<'a> Sizes<'a> {
     }
 
     /// Without looking at any text.
-    fn attributes(&self, mut attributes: AttributesView<'_>) -> u64 {
+    fn attributes(&self, attributes: AttributesView<'_>) -> u64 {
         let mut total = 0;
-        while let Some((key, kind, bits)) = attributes.next_bits() {
-            total += field(self.text(key) + field(self.value(kind, bits)));
+        for (key, bits) in attributes.stored() {
+            // Strings and integers alternate at random, so no branch tells them apart.
+            let is_string = key & 15 == ValueType::String as u32;
+            let string = self.string(select_unpredictable(is_string, bits as u32, 0));
+            let mut value = select_unpredictable(is_string, string, 1 + varint(bits));
+            if !is_string & (key & 15 != ValueType::Int as u32) {
+                value = ValueType::from_code(key & 15).map_or(0, |kind| self.value(kind, bits));
+            }
+            total += field(self.text(StringId(key >> 4)) + field(value));
         }
         total
     }
 
-    #[inline]
+    #[inline(never)]
     fn value(&self, kind: ValueType, bits: u64) -> u64 {
         match kind {
             ValueType::String => self.string(bits as u32),
-            ValueType::Bool => 2,
             ValueType::Int => 1 + varint(bits),
+            ValueType::Bool => 2,
             ValueType::Double => 9,
             ValueType::Empty => 0,
             ValueType::Array | ValueType::KvList | ValueType::Bytes => self.nested(kind, bits),
@@ -160,26 +175,31 @@ impl<'a> Sizes<'a> {
     /// The OTLP size of a run of rows of one trace, with each of its resources and scopes counted once.
     pub fn of(&mut self, rows: Range<usize>) -> u64 {
         let mut total = 0;
-        self.seen.clear();
+        let mut pairs = std::mem::take(&mut self.pairs);
         for row in rows {
             let row = self.view.span(row);
             total += field(self.span(row));
-            let context = (row.resource_index(), row.scope_index());
-            if self.seen.last() != Some(&context) && !self.seen.contains(&context) {
-                self.seen.push(context);
-                total += self.context(context);
+            let pair = (row.resource_index() as u32, row.scope_index() as u32);
+            if pairs.last() != Some(&pair) {
+                pairs.push(pair);
             }
         }
+        pairs.sort_unstable();
+        pairs.dedup();
+        for (resource, scope) in pairs.drain(..) {
+            total += self.context(resource as usize, scope as usize);
+        }
+        self.pairs = pairs;
         total
     }
 
-    fn context(&mut self, context: (usize, usize)) -> u64 {
-        if let Some((_, size)) = self.contexts.iter().find(|(known, _)| *known == context) {
-            return *size;
+    fn context(&mut self, resource: usize, scope: usize) -> u64 {
+        if self.resources[resource] == 0 {
+            self.resources[resource] = self.resource(self.view.resource(resource));
         }
-        let size =
-            self.resource(self.view.resource(context.0)) + self.scope(self.view.scope(context.1));
-        self.contexts.push((context, size));
-        size
+        if self.scopes[scope] == 0 {
+            self.scopes[scope] = self.scope(self.view.scope(scope));
+        }
+        self.resources[resource] + self.scopes[scope]
     }
 }

@@ -163,7 +163,9 @@ impl SpanBatchBuilder {
     /// Forgets everything, and gives memory back that a large batch needed.
     pub fn clear(&mut self) {
         if self.retained_bytes() > MAX_RETAINED_BYTES {
+            let generation = self.generation();
             *self = Self::new();
+            self.strings.generation += generation;
             return;
         }
         self.strings.clear();
@@ -176,6 +178,12 @@ impl SpanBatchBuilder {
         self.rows.clear();
         self.sorted.clear();
         self.complete();
+    }
+
+    /// A `StringId` is valid for as long as this number stays the same. It is never 0.
+    #[inline]
+    pub fn generation(&self) -> u64 {
+        self.strings.generation
     }
 
     /// Completed spans.

@@ -5,7 +5,6 @@ use std::hash::{BuildHasher, Hasher};
 
 use foldhash::fast::RandomState;
 use hashbrown::HashTable;
-use hashbrown::hash_table::Entry;
 
 use crate::limits::{MAX_BATCH_BYTES, MAX_STRINGS};
 use crate::value::StringId;
@@ -15,6 +14,11 @@ use crate::value::StringId;
 struct Slot {
     hash: u32,
     id: u32,
+}
+
+#[inline]
+fn short(hash: u64) -> u32 {
+    (hash >> 16) as u32
 }
 
 /// Strings by id. The hash is seeded per process (a sender can't prepare collisions); ids follow first use, so what
@@ -29,6 +33,8 @@ pub(super) struct Strings {
     /// By the low byte of an attribute key's id: the key that followed it last time. Only a guess, so it may outlive its string.
     next_keys: [u16; 256],
     last_key: u8,
+    /// Increases whenever strings are removed.
+    pub(super) generation: u64,
 }
 
 impl Strings {
@@ -41,6 +47,7 @@ impl Strings {
             overflow: false,
             next_keys: [0; 256],
             last_key: 0,
+            generation: 0,
         };
         strings.clear();
         strings
@@ -51,6 +58,7 @@ impl Strings {
         self.starts.extend([0, 0]);
         self.data.clear();
         self.slots.clear();
+        self.generation += 1;
         self.overflow = false;
     }
 
@@ -131,48 +139,43 @@ impl Strings {
         if text.is_empty() {
             return Some(StringId(0));
         }
-        let Self {
-            starts,
-            data,
-            slots,
-            state,
-            ..
-        } = self;
-        let hash = Self::hash(state, text);
-        let short = (hash >> 16) as u32;
-        let entry = slots.entry(
+        let hash = Self::hash(&self.state, text);
+        // Unlike `find`, this loop is inlined with its comparison.
+        for slot in self.slots.iter_hash(hash) {
+            if slot.hash == short(hash) && equal(self.get(slot.id), text) {
+                return Some(StringId(slot.id));
+            }
+        }
+        valid().then(|| self.insert(text, hash))
+    }
+
+    #[inline(never)]
+    fn insert(&mut self, text: &[u8], hash: u64) -> StringId {
+        let (starts, data) = (&mut self.starts, &mut self.data);
+        if data.len() + text.len() > MAX_BATCH_BYTES || starts.len() >= MAX_STRINGS {
+            self.overflow = true;
+            return StringId(0);
+        }
+        let id = starts.len() as u32 - 1;
+        data.extend_from_slice(text);
+        starts.push(data.len() as u32);
+        self.slots.insert_unique(
             hash,
-            |slot| {
-                slot.hash == short
-                    && Self::text(starts, data, slot.id)
-                        .is_some_and(|(start, end)| equal(&data[start..end], text))
+            Slot {
+                hash: short(hash),
+                id,
             },
             |slot| {
                 let (start, end) = Self::text(starts, data, slot.id).unwrap_or_default();
-                Self::hash(state, &data[start..end])
+                Self::hash(&self.state, &data[start..end])
             },
         );
-        match entry {
-            Entry::Occupied(slot) => Some(StringId(slot.get().id)),
-            Entry::Vacant(place) => {
-                if !valid() {
-                    return None;
-                }
-                if data.len() + text.len() > MAX_BATCH_BYTES || starts.len() >= MAX_STRINGS {
-                    self.overflow = true;
-                    return Some(StringId(0));
-                }
-                let id = starts.len() as u32 - 1;
-                data.extend_from_slice(text);
-                starts.push(data.len() as u32);
-                place.insert(Slot { hash: short, id });
-                Some(StringId(id))
-            }
-        }
+        StringId(id)
     }
 
     /// Forgets the strings from id `len` on.
     pub(super) fn truncate(&mut self, len: usize) {
+        self.generation += u64::from(len < self.len() || self.overflow);
         self.overflow = false;
         for id in len..self.len() {
             let hash = Self::hash(&self.state, self.get(id as u32));
@@ -187,7 +190,7 @@ impl Strings {
 }
 
 /// Most texts are short, and then two loads each beat a call of memcmp.
-#[inline]
+#[inline(always)]
 fn equal(a: &[u8], b: &[u8]) -> bool {
     let len = a.len();
     if len != b.len() {

@@ -10,7 +10,7 @@ use std::ops::Range;
 use flatbuffers::{Follow, Vector};
 
 pub use self::column::{Column, Durations};
-pub use self::prefetch::prefetch;
+pub use self::prefetch::{prefetch, prefetch_bytes};
 pub use self::records::{EventView, LinkView, ResourceView, ScopeView, SpanView};
 pub use self::values::{AttributesView, ListView, OwnedAttributes, ValueView};
 use crate::generated::vivace as fb;

@@ -25,18 +25,27 @@ pub fn prefetch<T>(value: &T) {
     let _ = value;
 }
 
+/// Prefetches the first cache lines of some bytes.
+#[inline]
+pub fn prefetch_bytes(bytes: &[u8]) {
+    let mut at = 0;
+    while at < bytes.len().min(LINES_MAX * LINE) {
+        prefetch(&bytes[at]);
+        at += LINE;
+    }
+    // They seldom start at the start of a line.
+    if let Some(last) = bytes.last() {
+        prefetch(last);
+    }
+}
+
 impl<T: Scalar> Column<'_, T> {
     /// Asks for the values of these rows, as far as there are any.
     #[inline]
     pub(crate) fn prefetch(&self, rows: &Range<usize>) {
         let bytes = self.as_bytes();
         let end = (rows.end * T::SIZE).min(bytes.len());
-        let lines = (rows.start * T::SIZE..end).step_by(LINE).take(LINES_MAX);
-        lines.for_each(|at| prefetch(&bytes[at]));
-        // Rows seldom begin at the beginning of a line.
-        if let Some(last) = end.checked_sub(1) {
-            prefetch(&bytes[last]);
-        }
+        prefetch_bytes(bytes.get(rows.start * T::SIZE..end).unwrap_or_default());
     }
 }
 

@@ -77,6 +77,28 @@ impl<'a> AttributesView<'a> {
         Some((key, ValueView::new(self.view, kind as u32, bits)))
     }
 
+    /// Returns the remaining keys, with their type codes, and values as they are stored.
+    #[inline]
+    pub(crate) fn stored(&self) -> impl Iterator<Item = (u32, u64)> {
+        let keys = self
+            .keys
+            .as_bytes()
+            .as_chunks()
+            .0
+            .get(self.at..self.end)
+            .unwrap_or_default();
+        let values = self
+            .values
+            .as_bytes()
+            .as_chunks()
+            .0
+            .get(self.at..self.end)
+            .unwrap_or_default();
+        keys.iter()
+            .zip(values)
+            .map(|(key, value)| (u32::from_le_bytes(*key), u64::from_le_bytes(*value)))
+    }
+
     #[inline]
     pub(crate) fn next_bits(&mut self) -> Option<(StringId, ValueType, u64)> {
         if self.at >= self.end {

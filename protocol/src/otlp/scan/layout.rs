@@ -2,7 +2,7 @@
 //! order, so a span can only be routed, and its resource be read, after this.
 
 use vivace_model::hash::Fnv1_32;
-use vivace_model::{Partitions, ResourceId, ScopeId, TraceId};
+use vivace_model::{Partitions, ResourceId, ScopeId, TraceId, prefetch_bytes};
 
 use super::limits::MAX_RETAINED_BYTES;
 use super::rejected::Reason;
@@ -140,6 +140,21 @@ impl Layout {
             + self.bad_spans.capacity() * size_of::<BadSpan>()
     }
 
+    /// Prefetches a span, and its resource unless `batch` has it. Spans are read by trace, so they jump around in the request.
+    #[inline]
+    pub(super) fn prefetch_span(&self, request: &[u8], index: usize, batch: u32) {
+        let Some(span) = self.spans.get(index) else {
+            return;
+        };
+        prefetch_bytes(span.range().of(request));
+        let resource = &self.resources[self.scopes[span.scope as usize].resource as usize];
+        if !matches!(resource.state, State::Known { batch: known, .. } if known == batch)
+            && let Some(payload) = self.payloads.get(resource.first as usize)
+        {
+            prefetch_bytes(payload.of(request));
+        }
+    }
+
     /// ExportTraceServiceRequest.
     pub(super) fn request(&mut self, request: &[u8], mut router: Router) -> Result {
         let mut fields = Reader::new(request);
@@ -156,7 +171,11 @@ impl Layout {
     }
 
     fn resource_spans(&mut self, message: Reader<'_>, router: &mut Router) -> Result {
-        let (group, has_scope_spans) = self.group(message)?;
+        let mut has_scope_spans = false;
+        let group = self.group(message, |_, _| {
+            has_scope_spans = true;
+            Ok(())
+        })?;
         let resource = self.resources.len() as u32;
         self.resources.push(group);
         // Clients of the time in between may send the same spans under both names.
@@ -189,10 +208,12 @@ impl Layout {
     }
 
     /// What ResourceSpans and ScopeSpans have in common: field 1 is the resource or scope, 2 the members, 3 the schema.
-    /// Also whether there are members.
-    fn group<Id>(&mut self, mut fields: Reader<'_>) -> Result<(Group<Id>, bool)> {
+    fn group<Id>(
+        &mut self,
+        mut fields: Reader<'_>,
+        mut add_member: impl FnMut(&mut Self, Reader<'_>) -> Result,
+    ) -> Result<Group<Id>> {
         let first = self.payloads.len() as u32;
-        let mut has_members = false;
         let mut schema_url = Range::default();
         while let Some(key) = fields.key()? {
             match key {
@@ -202,43 +223,27 @@ impl Layout {
                         self.payloads.push(payload);
                     }
                 }
-                0x12 => {
-                    fields.skip_value(key)?;
-                    has_members = true;
-                }
+                0x12 => add_member(self, fields.message()?)?,
                 0x1a => schema_url = fields.payload_range()?,
                 _ => fields.skip(key, 3)?,
             }
         }
         let count = self.payloads.len() as u32 - first;
-        let group = Group {
+        Ok(Group {
             first,
             count,
             schema_url,
             state: State::New,
-        };
-        Ok((group, has_members))
+        })
     }
 
     fn scope_spans(&mut self, message: Reader<'_>, resource: u32, router: &mut Router) -> Result {
-        let (group, _) = self.group(message)?;
         let scope = self.scopes.len() as u32;
-        self.scopes.push(Scope { resource, group });
         let before = (self.spans.len(), self.bad_spans.len());
-        let mut fields = message;
-        while let Some(key) = fields.key()? {
-            match key {
-                0x12 => {
-                    let span = fields.message()?;
-                    let range = Range {
-                        start: span.offset() as u32,
-                        end: fields.offset() as u32,
-                    };
-                    self.span(span, range, scope, router)?;
-                }
-                _ => fields.skip_value(key)?,
-            }
-        }
+        let group = self.group(message, |layout, span| {
+            layout.span(span, span.rest_range(), scope, router)
+        })?;
+        self.scopes.push(Scope { resource, group });
         if group.count == 0 && before == (self.spans.len(), self.bad_spans.len()) {
             self.scopes.pop();
         }

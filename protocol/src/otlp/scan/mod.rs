@@ -10,6 +10,7 @@ mod layout;
 mod limits;
 mod locate;
 mod rejected;
+mod repeats;
 mod resource;
 mod span;
 mod truncate;
@@ -143,6 +144,7 @@ impl Scanner {
             counts: Counts::default(),
             is_reordered: false,
             forced: None,
+            repeated: repeats::RepeatedAttributes::new(),
         };
         Self {
             layout: Layout::default(),
@@ -301,6 +303,9 @@ impl Run<'_> {
         let mut partition = None;
         for index in 0..self.scanner.layout.spans.len() {
             let span = self.scanner.layout.spans[index];
+            self.scanner
+                .layout
+                .prefetch_span(self.request, index + 1, self.scanner.batch);
             let builder = &self.scanner.sink.builder;
             if partition != Some(span.partition) || builder.estimated_bytes() > self.cut_at {
                 self.end_batch(partition);
@@ -326,9 +331,13 @@ impl Run<'_> {
     fn span(&mut self, span: &Span) -> Result<(), Stop> {
         let fields = Reader::range(self.request, span.range());
         let stored = match self.groups(span.scope)? {
-            Ok((resource, scope)) => self.scanner.sink.span(fields, resource, scope)?,
+            Ok((resource, scope)) => {
+                self.scanner
+                    .sink
+                    .span(self.request, fields, resource, scope)?
+            }
             Err(reason) => {
-                self.scanner.sink.check_span(fields)?;
+                self.scanner.sink.check_span(self.request, fields)?;
                 Err(reason)
             }
         };
@@ -439,7 +448,7 @@ impl Run<'_> {
             self.rejections.add(bad.range, bad.reason);
             self.scanner
                 .sink
-                .check_span(Reader::range(self.request, bad.range))?;
+                .check_span(self.request, Reader::range(self.request, bad.range))?;
         }
         self.check_order()?;
         self.scanner.sink.counts = counts;

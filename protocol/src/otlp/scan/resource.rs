@@ -27,7 +27,7 @@ impl Sink {
                     0x0a => {
                         let message = fields.message()?;
                         match &forced {
-                            None => self.attribute(Owner::Resource, message)?,
+                            None => self.repeated_attribute(request, Owner::Resource, message)?,
                             Some(forced) => self.attribute_unless(forced, message)?,
                         }
                     }

@@ -24,12 +24,13 @@ impl Sink {
     /// Stores a span whose ids are valid; forgets it when it can't be kept.
     pub(super) fn span(
         &mut self,
+        request: &[u8],
         fields: Reader<'_>,
         resource: ResourceId,
         scope: ScopeId,
     ) -> Result<std::result::Result<(), Reason>> {
         let counts = self.counts;
-        let row = self.span_fields(fields, resource, scope)?;
+        let row = self.span_fields(request, fields, resource, scope)?;
         let stored = self.builder.end_span(row);
         if stored.is_err() {
             self.builder.abort();
@@ -39,9 +40,9 @@ impl Sink {
     }
 
     /// Checks the bytes of a span that is not stored.
-    pub(super) fn check_span(&mut self, fields: Reader<'_>) -> Result {
+    pub(super) fn check_span(&mut self, request: &[u8], fields: Reader<'_>) -> Result {
         let counts = self.counts;
-        let checked = self.span_fields(fields, ResourceId(0), ScopeId(0));
+        let checked = self.span_fields(request, fields, ResourceId(0), ScopeId(0));
         self.counts = counts;
         self.builder.abort();
         checked.map(drop)
@@ -50,6 +51,7 @@ impl Sink {
     #[inline]
     fn span_fields(
         &mut self,
+        request: &[u8],
         mut fields: Reader<'_>,
         resource: ResourceId,
         scope: ScopeId,
@@ -63,11 +65,14 @@ impl Sink {
         let mut has_attributes = false;
         while let Some(key) = fields.key()? {
             match key {
-                0x4a => {
-                    let message = fields.message()?;
-                    self.attribute(Owner::Span, message)?;
+                // Attributes follow each other, and this loop is predicted better than the jump table.
+                0x4a => loop {
                     has_attributes = true;
-                }
+                    self.repeated_attribute(request, Owner::Span, fields.message()?)?;
+                    if !fields.skip_key(0x4a) {
+                        break;
+                    }
+                },
                 0x0a => {
                     trace_id = fields.payload()?;
                     self.is_reordered |= has_attributes;

@@ -5,6 +5,7 @@ use vivace_model::{ListMark, Owner, SpanBatchBuilder, StringId, Value, ValueType
 
 use super::forced::WriteAttributes;
 use super::key_limits::KeyLimits;
+use super::repeats::{Probe, RepeatedAttributes};
 use super::truncate::truncate;
 use super::wire::{Reader, Result};
 
@@ -69,6 +70,7 @@ pub(super) struct Sink {
     pub(super) is_reordered: bool,
     /// What every resource gets.
     pub(super) forced: Option<WriteAttributes>,
+    pub(super) repeated: RepeatedAttributes,
 }
 
 /// An AnyValue as far as it has been read. It is a oneof, so that the last field wins; equal lists are merged.
@@ -84,7 +86,7 @@ enum Any<'a> {
 
 /// A KeyValue as every encoder writes it: key, then value, each once and shorter than 128 bytes, the value with one
 /// field that is no list. None for any other: `key_value` takes those, and also these, with more work.
-#[inline]
+#[inline(always)]
 fn plain(bytes: &[u8]) -> Option<(&[u8], Any<'_>)> {
     let [0x0a, key_len @ 0..0x80, rest @ ..] = bytes else {
         return None;
@@ -103,6 +105,14 @@ fn plain(bytes: &[u8]) -> Option<(&[u8], Any<'_>)> {
         [0x18, low @ 0x80..=0xff, high @ 0..0x80] => {
             Any::Scalar(Value::int(i64::from(*low & 0x7f) | i64::from(*high) << 7))
         }
+        [
+            0x18,
+            low @ 0x80..=0xff,
+            middle @ 0x80..=0xff,
+            high @ 0..0x80,
+        ] => Any::Scalar(Value::int(
+            i64::from(*low & 0x7f) | i64::from(*middle & 0x7f) << 7 | i64::from(*high) << 14,
+        )),
         [0x21, value @ ..] => {
             Any::Scalar(Value::double(f64::from_le_bytes(value.try_into().ok()?)))
         }
@@ -115,6 +125,9 @@ impl Sink {
     /// A text that is not an attribute.
     #[inline]
     pub(super) fn string(&mut self, text: &[u8]) -> StringId {
+        if text.is_empty() {
+            return StringId(0);
+        }
         let (id, repaired) = self.builder.intern_lossy(text);
         self.counts.repaired_utf8 += u64::from(repaired);
         id
@@ -178,8 +191,44 @@ impl Sink {
         }
     }
 
+    /// Like `attribute`, and faster if the batch has an equal one. `fields` are a part of `request`.
+    #[inline(always)]
+    pub(super) fn repeated_attribute(
+        &mut self,
+        request: &[u8],
+        owner: Owner,
+        fields: Reader<'_>,
+    ) -> Result {
+        match self
+            .repeated
+            .get(request, fields, self.builder.generation())
+        {
+            Ok((key, value)) => self.builder.attribute(owner, key, value),
+            Err(probe) => {
+                if self.add_plain(owner, fields.rest(), probe).is_none() {
+                    self.attribute(owner, fields)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds a KeyValue to its owner and to the cache. None: it is not `plain`, or may have to be cut or repaired.
+    #[inline(always)]
+    fn add_plain(&mut self, owner: Owner, encoded: &[u8], probe: Probe) -> Option<()> {
+        let (name, value) = plain(encoded).filter(|_| encoded.len() <= self.uncut_value_bytes)?;
+        let key = self.builder.intern_key(name)?;
+        let value = match value {
+            Any::String(text) => Value::string(self.builder.intern_utf8(text)?),
+            Any::Scalar(value) => value,
+            _ => return None,
+        };
+        self.repeated.insert(probe, key, value);
+        self.builder.attribute(owner, key, value);
+        Some(())
+    }
+
     /// Adds a KeyValue to its owner.
-    #[inline]
     pub(super) fn attribute(&mut self, owner: Owner, fields: Reader<'_>) -> Result {
         let (name, value) = match plain(fields.rest()) {
             Some(plain) => plain,
@@ -188,6 +237,7 @@ impl Sink {
         let key = self.key(name, owner);
         let value = match value {
             Any::String(text) => Value::string(self.text(name, text, owner)),
+            Any::Scalar(value) => value,
             other => self.value(other),
         };
         self.builder.attribute(owner, key, value);

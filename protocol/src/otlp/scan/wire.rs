@@ -51,6 +51,14 @@ impl<'a> Reader<'a> {
         self.bytes.get(self.at..).unwrap_or_default()
     }
 
+    #[inline(always)]
+    pub(super) fn rest_range(&self) -> Range {
+        Range {
+            start: self.at as u32,
+            end: self.bytes.len() as u32,
+        }
+    }
+
     #[cold]
     pub(super) fn broken<T>(&self, what: &'static str) -> Result<T> {
         Err(Broken {
@@ -71,6 +79,14 @@ impl<'a> Reader<'a> {
             None => Ok(None),
             Some(_) => self.long_key().map(Some),
         }
+    }
+
+    /// Reads the next key if it is this one.
+    #[inline(always)]
+    pub(super) fn skip_key(&mut self, key: u8) -> bool {
+        let is_next = self.bytes.get(self.at) == Some(&key);
+        self.at += usize::from(is_next);
+        is_next
     }
 
     #[inline(never)]
@@ -97,6 +113,10 @@ impl<'a> Reader<'a> {
 
     #[inline(never)]
     fn long_varint(&mut self) -> Result<u64> {
+        if let [low @ 0x80..=0xff, high @ 0..0x80, ..] = *self.rest() {
+            self.at += 2;
+            return Ok(u64::from(low & 0x7f) | u64::from(high) << 7);
+        }
         let mut value = 0;
         for (place, &byte) in self
             .bytes
@@ -196,6 +216,7 @@ impl<'a> Reader<'a> {
         self.skip_value(key)
     }
 
+    #[inline]
     pub(super) fn skip_value(&mut self, key: u32) -> Result {
         match key & 7 {
             0 => self.varint().map(drop),
