@@ -100,3 +100,7 @@ pub const STRETCH_GAP_BYTES: u64 = 128 << 10;
 
 /// Values of one leaf of a stretch that are kept for the next time they are asked for.
 pub const RETURNED_BYTES: usize = 2 << 20;
+
+/// Frames of repetition levels that each thread keeps decompressed, and their bytes in all.
+pub const CACHED_FRAMES: usize = 64;
+pub const CACHED_FRAME_BYTES: usize = 512 << 10;

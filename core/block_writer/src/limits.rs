@@ -93,3 +93,6 @@ pub const LONG_SHARE: usize = 4;
 pub const WINDOW_TEXTS: usize = 8;
 pub const LEAST_WINDOW_LOG: u32 = 20;
 pub const MOST_WINDOW_LOG: u32 = 23;
+
+/// Resources of a block that are recognized by a fingerprint, which takes 16 bytes for each attribute.
+pub const FINGERPRINTED_RESOURCES: usize = 8192;

@@ -5,7 +5,6 @@ use std::hash::BuildHasher;
 
 use foldhash::fast::RandomState;
 use hashbrown::HashTable;
-use hashbrown::hash_table::Entry;
 use vivace_model::{StringId, View, prefetch};
 use vivace_pause::Pacer;
 
@@ -54,19 +53,16 @@ impl<'b> Pool<'b> {
         let texts = &self.texts;
         let same = |slot: &Slot| slot.hash == hash as u32 && texts[slot.text as usize] == text;
         // The table takes its places from the upper bits, so that the lower ones tell something new.
-        match self.tables[table_of(hash)].entry(spread(hash as u32), same, |slot| spread(slot.hash))
-        {
-            Entry::Occupied(slot) => Text(slot.get().text),
-            Entry::Vacant(place) => {
-                let number = self.texts.len() as u32;
-                place.insert(Slot {
-                    hash: hash as u32,
-                    text: number,
-                });
-                self.texts.push(text);
-                Text(number)
-            }
+        let (table, hash) = (&mut self.tables[table_of(hash)], hash as u32);
+        if let Some(slot) = table.find(spread(hash), same) {
+            return Text(slot.text);
         }
+        let number = self.texts.len() as u32;
+        table.insert_unique(spread(hash), Slot { hash, text: number }, |slot| {
+            spread(slot.hash)
+        });
+        self.texts.push(text);
+        Text(number)
     }
 
     /// Whether all texts together have more than so many bytes.

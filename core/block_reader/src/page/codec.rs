@@ -1,7 +1,5 @@
 //! Compression of pages.
 
-use std::cell::RefCell;
-
 use bytes::Bytes;
 use vivace_pause::Pause;
 use zstd::stream::raw::{Decoder, InBuffer, Operation as _, OutBuffer};
@@ -51,7 +49,7 @@ impl Codec {
             }
             Self::Zstd => {
                 let mut out = Vec::with_capacity(len);
-                zstd(bytes, &mut out)
+                super::frames::decompress(bytes, &mut out)
                     .map_err(|error| Malformed::new(format!("corrupt ZSTD page: {error}")))?;
                 out.into()
             }
@@ -158,25 +156,6 @@ impl<'b> Unpacking<'b> {
         }
         Ok(self.out.into())
     }
-}
-
-thread_local! {
-    /// To make one takes longer than to decompress a small page, and a trace takes some 70 pages.
-    static ZSTD: RefCell<Option<zstd::bulk::Decompressor<'static>>> = const { RefCell::new(None) };
-}
-
-/// One or several frames, up to the capacity of `out`.
-fn zstd(bytes: &[u8], out: &mut Vec<u8>) -> std::io::Result<usize> {
-    ZSTD.with_borrow_mut(|kept| {
-        let mut decompressor = match kept.take() {
-            Some(decompressor) => decompressor,
-            None => zstd::bulk::Decompressor::new()?,
-        };
-        let len = decompressor.decompress_to_buffer(bytes, out)?;
-        // After an error the context is dropped.
-        *kept = Some(decompressor);
-        Ok(len)
-    })
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 mod beside;
 mod codec;
 mod column;
+mod frames;
 mod header;
 mod marked;
 mod picked;

@@ -81,6 +81,9 @@ impl<'a> Stretch<'a> {
 
     /// The slots that leaves of a group have.
     pub async fn slots(&mut self, group: Group, pause: Pause) -> Result<Arc<Slots>, Corrupt> {
+        if let Some(known) = &self.slots[group.place()] {
+            return Ok(known.clone());
+        }
         let above = std::iter::successors(Some(group), |group| group.parent());
         let above: Vec<Group> = above.collect();
         let mut found = Arc::new(Slots::of_rows(self.rows.len()));

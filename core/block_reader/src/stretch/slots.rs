@@ -61,32 +61,56 @@ impl Slots {
 
     /// Of a group below, by a leaf that each of its owners has. None: the levels don't agree.
     pub(super) fn below(&self, level: u8, page: &ColumnPage) -> Option<Self> {
-        let mut rows = Vec::with_capacity(self.rows.len());
-        let (mut owners, mut before, mut above, mut fit) = (0, 0, 0, true);
-        let slots = page.rep_levels.iter().zip(&page.def_levels);
-        for ((&rep, &def), slot) in slots.zip(0_u32..) {
-            // Without a branch on whether a list goes on, which would go at random.
-            let above_rep = self.rep_levels.get(above).copied().unwrap_or(0);
-            let above_def = self.def_levels.get(above).copied().unwrap_or(0);
-            let (goes_on, is_owner) = (rep == level, def == level);
-            let is_like_above = (def == above_def) | (is_owner & (above_def + 1 == level));
-            fit &= (goes_on & is_owner & (before == level))
-                | (!goes_on & (rep == above_rep) & is_like_above);
-            above += usize::from(!goes_on);
-            if rep == 0 {
-                rows.push((slot, owners));
-            }
-            owners += u32::from(is_owner);
-            before = def;
+        let (reps, defs) = (&page.rep_levels[..], &page.def_levels[..]);
+        if reps.len() != page.slots
+            || defs.len() != page.slots
+            || !self.is_parent(level, reps, defs)
+        {
+            return None;
         }
-        rows.push((page.slots as u32, owners));
-        let is_whole = fit && above == self.rep_levels.len() && page.rep_levels.len() == page.slots;
-        is_whole.then(|| Self {
+        let mut rows = Vec::with_capacity(self.rows.len());
+        let (mut start, mut owners) = (0, 0);
+        for end in memchr::memchr_iter(0, reps).chain([reps.len()]) {
+            owners += defs[start..end]
+                .iter()
+                .map(|def| u32::from(*def == level))
+                .sum::<u32>();
+            rows.push((end as u32, owners));
+            start = end;
+        }
+        Some(Self {
             level,
-            rep_levels: page.rep_levels.clone(),
-            def_levels: page.def_levels.clone(),
+            rep_levels: reps.to_vec(),
+            def_levels: defs.to_vec(),
             rows,
         })
+    }
+
+    /// Whether some levels describe one list for each of these slots.
+    fn is_parent(&self, level: u8, reps: &[u8], defs: &[u8]) -> bool {
+        // Only a list that has an element can continue, and only with an element.
+        let mut fits = reps.first() != Some(&level);
+        let later = reps
+            .get(1..)
+            .unwrap_or_default()
+            .iter()
+            .zip(defs.get(1..).unwrap_or_default());
+        for ((&rep, &def), &previous) in later.zip(defs) {
+            fits &= (rep != level) | ((def == level) & (previous == level));
+        }
+        let (mut firsts, mut lists) = (vec![[0; 2]; reps.len()], 0);
+        for (&rep, &def) in reps.iter().zip(defs) {
+            // The next slot overwrites this one unless it starts a list. A branch would be mispredicted.
+            firsts[lists] = [rep, def];
+            lists += usize::from(rep != level);
+        }
+        for ((&[rep, def], &own_rep), &own_def) in
+            firsts.iter().zip(&self.rep_levels).zip(&self.def_levels)
+        {
+            fits &=
+                (rep == own_rep) & ((def == own_def) | ((def == level) & (own_def + 1 == level)));
+        }
+        fits && lists == self.rep_levels.len()
     }
 
     /// Whether a leaf that each owner has has these slots.

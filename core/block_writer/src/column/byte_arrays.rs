@@ -70,11 +70,9 @@ impl ByteArrays {
 pub(super) fn beginning(value: &[u8]) -> u64 {
     match value.first_chunk() {
         Some(bytes) => u64::from_be_bytes(*bytes),
-        None => {
-            let mut bytes = [0; 8];
-            bytes[..value.len()].copy_from_slice(value);
-            u64::from_be_bytes(bytes)
-        }
+        None => value
+            .iter()
+            .rfold(0, |word, byte| word >> 8 | u64::from(*byte) << 56),
     }
 }
 
@@ -116,7 +114,8 @@ impl Values for ByteArrays {
         let first = all.next()?;
         let (mut least, mut greatest) = (first, first);
         for value in all {
-            if value < least {
+            // Roots have no parent ID, and comparing two empty values would be a call.
+            if value.1.is_empty() || value < least {
                 least = value;
             } else if value > greatest {
                 greatest = value;

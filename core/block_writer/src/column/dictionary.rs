@@ -1,6 +1,8 @@
 //! Leaves with a dictionary. A chunk keeps to its dictionary, since readers decide from it alone whether the chunk can match:
 //! when it gets large, the row group ends.
 
+use std::ops::Range;
+
 use hashbrown::HashMap;
 use parquet::basic::Encoding;
 use vivace_pause::Pacer;
@@ -83,6 +85,20 @@ impl Texts {
         } else {
             self.add(text, class, pool);
         }
+    }
+
+    /// Prefetches the code of a text that will be pushed soon.
+    #[inline]
+    pub(crate) fn prefetch(&self, text: Text) {
+        let (page, place) = place_of(text);
+        if let Some(Some(known)) = self.table.get(page) {
+            vivace_model::prefetch(&known[place]);
+        }
+    }
+
+    /// Appends some values of the current page again.
+    pub(crate) fn repeat(&mut self, range: Range<usize>) {
+        self.codes.extend_from_within(range);
     }
 
     #[cold]
@@ -230,9 +246,9 @@ pub(crate) struct Numbered {
     codes: Vec<u32>,
     /// By code.
     numbers: Vec<i64>,
-    /// Code + 1 of small numbers.
-    small: [u32; 16],
-    others: HashMap<i64, u32, foldhash::fast::RandomState>,
+    /// By the low bits of a number: a guess at its code.
+    recent: [u32; 32],
+    by_number: HashMap<i64, u32, foldhash::fast::RandomState>,
     least: i64,
     greatest: i64,
 }
@@ -242,32 +258,30 @@ impl Numbered {
         Self {
             codes: Vec::new(),
             numbers: Vec::new(),
-            small: [0; 16],
-            others: HashMap::default(),
+            recent: [0; 32],
+            by_number: HashMap::default(),
             least: i64::MAX,
             greatest: i64::MIN,
         }
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn push(&mut self, number: i64) {
         self.least = self.least.min(number);
         self.greatest = self.greatest.max(number);
-        let next = self.numbers.len() as u32;
-        let code = match usize::try_from(number).ok().filter(|small| *small < 16) {
-            Some(small) => {
-                let known = &mut self.small[small];
-                if *known == 0 {
-                    *known = next + 1;
-                }
-                *known - 1
-            }
-            None => *self.others.entry(number).or_insert(next),
-        };
-        if code == next {
-            self.numbers.push(number);
+        let slot = number as usize % self.recent.len();
+        if self.numbers.get(self.recent[slot] as usize) != Some(&number) {
+            self.recent[slot] = self.code_of(number);
         }
-        self.codes.push(code);
+        self.codes.push(self.recent[slot]);
+    }
+
+    #[inline(never)]
+    fn code_of(&mut self, number: i64) -> u32 {
+        *self.by_number.entry(number).or_insert_with(|| {
+            self.numbers.push(number);
+            self.numbers.len() as u32 - 1
+        })
     }
 
     pub(crate) fn extend(&mut self, numbers: impl Iterator<Item = i64>) {
@@ -309,8 +323,7 @@ impl Values for Numbered {
         for number in self.numbers.drain(..) {
             out.extend_from_slice(&number.to_le_bytes());
         }
-        self.small = [0; 16];
-        self.others.clear();
+        self.by_number.clear();
         Some(count)
     }
 }

@@ -1,5 +1,7 @@
 //! Integers of attributes: a dictionary where there are few different ones, all values where there are many.
 
+use std::ops::Range;
+
 use parquet::basic::Encoding;
 use vivace_pause::Pacer;
 
@@ -39,6 +41,11 @@ impl Integers {
     #[inline]
     pub(crate) fn push(&mut self, value: i64) {
         self.values.push(value);
+    }
+
+    /// Appends some values of the current page again.
+    pub(crate) fn repeat(&mut self, range: Range<usize>) {
+        self.values.repeat(range);
     }
 
     pub(crate) fn extend(&mut self, values: impl Iterator<Item = i64>) {

@@ -1,5 +1,7 @@
 //! A leaf: values of the current page above a chunk of finished ones.
 
+use std::ops::Range;
+
 use parquet::basic::Encoding;
 use vivace_pause::Pacer;
 
@@ -39,6 +41,18 @@ impl Presence {
         self.extra += count;
     }
 
+    /// Appends some slots of the current page again.
+    pub(crate) fn repeat(&mut self, slots: Range<usize>) {
+        let distance = (self.shapes.len() - slots.start) as u32;
+        let index = |slot: usize| self.more.partition_point(|more| (more.0 as usize) < slot);
+        for at in index(slots.start)..index(slots.end) {
+            let (slot, count) = self.more[at];
+            self.more.push((slot + distance, count));
+            self.extra += count as usize;
+        }
+        self.shapes.extend_from_within(slots);
+    }
+
     /// Slots of which `shapes` says what they have.
     #[inline]
     pub(crate) fn extend(&mut self, shapes: &[Shape]) {
@@ -62,6 +76,17 @@ impl Presence {
         if self.shapes.len() < slots {
             self.shapes.resize(slots, 0);
         }
+    }
+
+    /// Adds the slot with this number. Those that it skips have no value.
+    #[inline]
+    pub(crate) fn push_at(&mut self, slot: usize, shape: Shape) {
+        // A copy of a fixed size needs no call.
+        while self.shapes.len() <= slot {
+            self.shapes.extend_from_slice(&[0; 32]);
+        }
+        self.shapes.truncate(slot + 1);
+        self.shapes[slot] = shape;
     }
 
     /// Values beyond the first of their slots.

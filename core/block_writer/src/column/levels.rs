@@ -94,6 +94,21 @@ impl Levels {
         self.def.push(def);
     }
 
+    /// Adds the slots of a list that is not empty. `rep` is that of the first.
+    #[inline]
+    pub(crate) fn push_list(&mut self, rep: u8, len: usize) {
+        // A copy of a fixed size needs no call.
+        const STEP: usize = 16;
+        let start = self.len();
+        for _ in 0..len.div_ceil(STEP) {
+            self.rep.extend_from_slice(&[self.max_rep; STEP]);
+            self.def.extend_from_slice(&[self.max_def; STEP]);
+        }
+        self.rep.truncate(start + len);
+        self.def.truncate(start + len);
+        self.rep[start] = rep;
+    }
+
     /// Several slots.
     pub(crate) fn extend(&mut self, rep: &[u8], def: &[u8]) {
         self.rep.extend_from_slice(rep);

@@ -9,6 +9,7 @@ use super::compressor::{Compressor, What};
 use super::values::empty;
 use crate::EncodeError;
 use crate::encode::varint;
+use crate::limits::COMPRESSED_AT_ONCE;
 
 /// Field types of the compact protocol of Thrift.
 const FALSE: u8 = 2;
@@ -67,6 +68,8 @@ pub(crate) struct Press {
     noise: Compressor,
     repetition: Compressor,
     dictionaries: Compressor,
+    /// Before and after compression, the latest first.
+    last_repetitions: [(Vec<u8>, Vec<u8>); 8],
     level: i32,
     page_bytes: u64,
     /// What the frames of the page under construction hold, before and after compression.
@@ -86,6 +89,7 @@ impl Press {
             noise: Compressor::new(level, What::Noise)?,
             repetition: Compressor::new(level, What::Repetition)?,
             dictionaries: Compressor::new(level, What::Dictionary)?,
+            last_repetitions: Default::default(),
             level,
             page_bytes: page_bytes.min(MAX_PAGE_BYTES) as u64,
             long_window: None,
@@ -106,11 +110,31 @@ impl Press {
     ) -> Result<(), EncodeError> {
         out.clear();
         out.len = bytes.len();
-        let compressor = match what {
-            What::Repetition => &mut self.repetition,
-            _ => &mut self.values,
-        };
-        compressor.frame(bytes, 0, &mut out.compressed, pause).await
+        if what != What::Repetition {
+            return self
+                .values
+                .frame(bytes, 0, &mut out.compressed, pause)
+                .await;
+        }
+        // Events, links and their attributes have the repetition levels of the spans, unless a span has several.
+        if let Some((_, frame)) = self
+            .last_repetitions
+            .iter()
+            .find(|(levels, _)| levels == bytes)
+        {
+            out.compressed.extend_from_slice(frame);
+            return Ok(());
+        }
+        self.repetition
+            .frame(bytes, 0, &mut out.compressed, pause)
+            .await?;
+        if bytes.len() <= COMPRESSED_AT_ONCE {
+            self.last_repetitions.rotate_right(1);
+            let (levels, frame) = &mut self.last_repetitions[0];
+            bytes.clone_into(levels);
+            frame.clone_from(&out.compressed);
+        }
+        Ok(())
     }
 
     /// Appends a frame to the page under construction, which has no body yet.

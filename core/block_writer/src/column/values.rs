@@ -1,5 +1,7 @@
 //! Values of the current page of a leaf.
 
+use std::ops::Range;
+
 use parquet::basic::Encoding;
 use vivace_pause::Pacer;
 
@@ -128,6 +130,11 @@ impl<T: Number> Numbers<T> {
         self.values.push(value);
     }
 
+    /// Appends some values of the current page again.
+    pub(crate) fn repeat(&mut self, range: Range<usize>) {
+        self.values.extend_from_within(range);
+    }
+
     pub(crate) fn extend(&mut self, values: impl Iterator<Item = T>) {
         self.values.extend(values);
     }
@@ -162,11 +169,17 @@ impl<T: Number> Values for Numbers<T> {
 
     fn bounds(&mut self, _: &Pool<'_>) -> Option<(Bound, Bound)> {
         let first = *self.values.first()?;
-        let (mut least, mut greatest) = (first, first);
-        for value in &self.values {
-            least = least.min(*value);
-            greatest = greatest.max(*value);
-        }
+        let (least, greatest) = vivace_simd::wide(
+            #[inline(always)]
+            || {
+                let (mut least, mut greatest) = (first, first);
+                for value in &self.values {
+                    least = least.min(*value);
+                    greatest = greatest.max(*value);
+                }
+                (least, greatest)
+            },
+        );
         let bound = |value: T| Bound::exact(value.bytes().as_ref());
         Some((bound(least), bound(greatest)))
     }
@@ -181,9 +194,10 @@ fn plain<T: Copy, B: AsRef<[u8]>>(
     bytes: impl Fn(T) -> B,
     out: &mut Vec<u8>,
 ) -> Encoding {
-    out.reserve(size_of_val(values));
-    for value in values {
-        out.extend_from_slice(bytes(*value).as_ref());
+    let start = out.len();
+    out.resize(start + size_of_val(values), 0);
+    for (place, value) in out[start..].chunks_exact_mut(size_of::<T>()).zip(values) {
+        place.copy_from_slice(bytes(*value).as_ref());
     }
     Encoding::PLAIN
 }
@@ -192,11 +206,16 @@ fn split<T: Number>(values: &[T], out: &mut Vec<u8>) -> Encoding {
     let start = out.len();
     out.resize(start + size_of_val(values), 0);
     let streams = out[start..].chunks_exact_mut(values.len().max(1));
-    for (place, stream) in streams.enumerate() {
-        for (byte, value) in stream.iter_mut().zip(values) {
-            *byte = value.byte(place);
-        }
-    }
+    vivace_simd::wide(
+        #[inline(always)]
+        || {
+            for (place, stream) in streams.enumerate() {
+                for (byte, value) in stream.iter_mut().zip(values) {
+                    *byte = value.byte(place);
+                }
+            }
+        },
+    );
     Encoding::BYTE_STREAM_SPLIT
 }
 
@@ -213,6 +232,11 @@ impl Doubles {
     #[inline]
     pub(crate) fn push(&mut self, value: f64) {
         self.values.push(value);
+    }
+
+    /// Appends some values of the current page again.
+    pub(crate) fn repeat(&mut self, range: Range<usize>) {
+        self.values.extend_from_within(range);
     }
 
     pub(crate) fn extend(&mut self, values: impl Iterator<Item = f64>) {
@@ -266,6 +290,11 @@ impl Booleans {
     #[inline]
     pub(crate) fn push(&mut self, value: bool) {
         self.values.push(u8::from(value));
+    }
+
+    /// Appends some values of the current page again.
+    pub(crate) fn repeat(&mut self, range: Range<usize>) {
+        self.values.extend_from_within(range);
     }
 
     pub(crate) fn extend(&mut self, values: impl Iterator<Item = bool>) {

@@ -1,5 +1,7 @@
 //! Generic attributes of one kind of owner.
 
+use std::ops::Range;
+
 use vivace_block::schema::{AttributeLeaf, AttributeOwner, Column, Schema};
 use vivace_model::{ListView, ValueView};
 
@@ -20,12 +22,25 @@ const DOUBLE: Shape = 3;
 const BOOL: Shape = 4;
 const UNSUPPORTED: Shape = 5;
 
+/// How many values each leaf has in the current page.
+pub(crate) struct Position {
+    pub(crate) slots: usize,
+    keys: usize,
+    texts: usize,
+    ints: usize,
+    doubles: usize,
+    bools: usize,
+    pub(crate) unsupported: usize,
+}
+
 pub(crate) struct Attributes {
     levels: Levels,
     key: Leaf<Texts>,
     is_array: Leaf<Booleans>,
     presence: Presence,
     text: Leaf<Texts>,
+    /// The current owner's texts, with their keys. They wait here while their codes are prefetched.
+    pending_texts: Vec<(Text, Text)>,
     int: Leaf<Integers>,
     double: Leaf<Doubles>,
     bool: Leaf<Booleans>,
@@ -54,6 +69,7 @@ impl Attributes {
             double: Leaf::new(position(AttributeLeaf::Double)?, Doubles::new()),
             bool: Leaf::new(position(AttributeLeaf::Bool)?, Booleans::new()),
             unsupported: Leaf::new(position(AttributeLeaf::Unsupported)?, ByteArrays::new()),
+            pending_texts: Vec::new(),
             json: String::new(),
             rows: 0,
             first_rep: 0,
@@ -70,12 +86,44 @@ impl Attributes {
 
     /// No more attributes of the owner. Returns how many it has.
     #[inline]
-    pub(crate) fn end(&mut self) -> u64 {
+    pub(crate) fn end(&mut self, pool: &Pool<'_>) -> u64 {
+        for (text, key) in self.pending_texts.drain(..) {
+            self.text.values.push_of(text, key, pool);
+        }
         if self.count == 0 {
             self.levels.push(self.first_rep, self.absent_def);
             self.presence.push(NOTHING);
+        } else {
+            self.levels.push_list(self.first_rep, self.count as usize);
         }
         self.count
+    }
+
+    /// Returns the position behind the last owner.
+    pub(crate) fn position(&self) -> Position {
+        Position {
+            slots: self.levels.len(),
+            keys: self.key.values.len(),
+            texts: self.text.values.len(),
+            ints: self.int.values.len(),
+            doubles: self.double.values.len(),
+            bools: self.bool.values.len(),
+            unsupported: self.unsupported.values.len(),
+        }
+    }
+
+    /// Gives the current owner the attributes of an earlier one of this page, none of which is unsupported.
+    pub(crate) fn repeat(&mut self, Range { start, end }: &Range<Position>, pool: &Pool<'_>) {
+        let (count, elements) = (end.keys - start.keys, self.presence.extra());
+        self.count = count as u64;
+        self.presence.repeat(start.slots..start.slots + count);
+        pool.store((self.presence.extra() - elements) * VALUE_BYTES as usize);
+        self.key.values.repeat(start.keys..end.keys);
+        self.is_array.values.repeat(start.keys..end.keys);
+        self.text.values.repeat(start.texts..end.texts);
+        self.int.values.repeat(start.ints..end.ints);
+        self.double.values.repeat(start.doubles..end.doubles);
+        self.bool.values.repeat(start.bools..end.bools);
     }
 
     /// An owner without attributes, or a slot without an owner.
@@ -93,16 +141,12 @@ impl Attributes {
         other: impl FnOnce() -> ValueView<'b>,
         pool: &Pool<'_>,
     ) -> u64 {
-        let rep = match self.count {
-            0 => self.first_rep,
-            _ => self.levels.max_rep,
-        };
         self.count += 1;
-        self.levels.push(rep, self.levels.max_def);
         self.key.values.push(key, pool);
         let shape = match scalar {
             Scalar::Text(text) => {
-                self.text.values.push_of(text, key, pool);
+                self.text.values.prefetch(text);
+                self.pending_texts.push((text, key));
                 TEXT
             }
             Scalar::Int(value) => {
@@ -149,7 +193,7 @@ impl Attributes {
         }
         for element in list.clone() {
             match element {
-                ValueView::String(text) => self.text.values.push_of(pool.find(text), key, pool),
+                ValueView::String(text) => self.pending_texts.push((pool.find(text), key)),
                 ValueView::Int(value) => self.int.values.push(value),
                 ValueView::Double(value) => self.double.values.push(value),
                 ValueView::Bool(value) => self.bool.values.push(value),

@@ -80,7 +80,7 @@ impl<'b> Events<'b> {
                 let generic = &mut self.attributes;
                 attributes += self.slots.push(generic, attribute, || all.other(), pool);
             }
-            let count = self.attributes.end();
+            let count = self.attributes.end(pool);
             self.slots.end_owner(pool);
             cost += self.estimate.event(count, attributes);
             rep = max_rep;

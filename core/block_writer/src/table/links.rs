@@ -74,7 +74,7 @@ impl Links {
             while let Some(attribute) = all.next() {
                 attributes += self.attributes.push(attribute, || all.other(), pool);
             }
-            self.attributes.end();
+            self.attributes.end(pool);
             let ids = link.trace_id().len() + link.span_id().len();
             cost += self.estimate.link(ids, attributes);
             rep = max_rep;

@@ -1,9 +1,12 @@
 //! Resources.
 
+use std::ops::Range;
+
+use foldhash::HashMap;
 use vivace_block::WellKnown;
 use vivace_block::schema::{AttributeOwner, Column, Schema};
 
-use super::attributes::Attributes;
+use super::attributes::{Attributes, Position};
 use super::estimate::Estimate;
 use super::slots::Slots;
 use crate::EncodeError;
@@ -20,6 +23,17 @@ pub(crate) struct Resources<'b> {
     slots: Slots<'b>,
     rows: u32,
     estimate: Estimate,
+    /// By number: the resources in the current page of `attributes`. Each trace has its own copy of a resource.
+    written: HashMap<u32, Written>,
+    /// Their attributes that have dedicated columns, each with its index in the resource.
+    dedicated: Vec<((Text, Scalar), usize)>,
+}
+
+/// Where a page has a resource's attributes.
+struct Written {
+    generic: Range<Position>,
+    dedicated: Range<usize>,
+    cost: u64,
 }
 
 impl<'b> Resources<'b> {
@@ -35,12 +49,15 @@ impl<'b> Resources<'b> {
             slots,
             rows: 0,
             estimate,
+            written: HashMap::default(),
+            dedicated: Vec::new(),
         })
     }
 
     /// A resource. Returns its estimated bytes and the service name that stands in its leaf.
     pub(crate) fn push(
         &mut self,
+        number: u32,
         resource: &Resource<'b>,
         rep: u8,
         pool: &Pool<'_>,
@@ -50,21 +67,67 @@ impl<'b> Resources<'b> {
         let dropped = resource.dropped_attributes.cast_signed();
         self.dropped_attributes.values.push(dropped);
         self.attributes.begin(rep, max_def);
-        let (mut cost, mut service_name) = (0, Text::EMPTY);
-        for (at, one) in resource.attributes.iter().enumerate() {
-            match one.scalar {
-                Scalar::Text(name) if resource.named == Some(at) => service_name = name,
-                scalar => {
-                    let generic = &mut self.attributes;
-                    let other = || one.other.clone();
-                    cost += (self.slots).push(generic, (one.key, scalar), other, pool);
-                }
-            }
+        if self.attributes.position().slots == 0 {
+            self.written.clear();
+            self.dedicated.clear();
         }
-        self.attributes.end();
+        let cost = match self.written.get(&number) {
+            Some(written) => {
+                self.attributes.repeat(&written.generic, pool);
+                for &(attribute, at) in &self.dedicated[written.dedicated.clone()] {
+                    self.slots.push(
+                        &mut self.attributes,
+                        attribute,
+                        || resource.attributes[at].other.clone(),
+                        pool,
+                    );
+                }
+                self.attributes.end(pool);
+                written.cost
+            }
+            None => self.push_attributes(number, resource, pool),
+        };
         self.slots.end_owner(pool);
+        let service_name = resource.named.map_or(Text::EMPTY, |(_, name)| name);
         self.service_name.values.push(service_name, pool);
         (self.estimate.resource(cost), service_name)
+    }
+
+    /// Adds a resource's attributes one by one, and returns their estimated bytes.
+    fn push_attributes(&mut self, number: u32, resource: &Resource<'b>, pool: &Pool<'_>) -> u64 {
+        let (start, first) = (self.attributes.position(), self.dedicated.len());
+        let (mut cost, mut generic) = (0, 0);
+        for (at, one) in resource.attributes.iter().enumerate() {
+            if resource.named.is_some_and(|(named, _)| named == at) {
+                continue;
+            }
+            match self.slots.has_leaf(one.key) {
+                true => self.dedicated.push(((one.key, one.scalar), at)),
+                false => generic += 1,
+            }
+            cost += self.slots.push(
+                &mut self.attributes,
+                (one.key, one.scalar),
+                || one.other.clone(),
+                pool,
+            );
+        }
+        // A value that does not fit its dedicated column is among the generic ones, and would be repeated twice.
+        let fits_columns = self.attributes.end(pool) == generic;
+        let end = self.attributes.position();
+        if fits_columns && start.unsupported == end.unsupported {
+            self.written.insert(
+                number,
+                Written {
+                    generic: start..end,
+                    dedicated: first..self.dedicated.len(),
+                    cost,
+                },
+            );
+        } else {
+            self.dedicated.truncate(first);
+        }
+        cost
     }
 
     /// Repetition level of a resource that is not its row's first.

@@ -68,7 +68,7 @@ impl Scopes {
             let attribute = (one.key, one.scalar);
             cost += self.attributes.push(attribute, || one.other.clone(), pool);
         }
-        self.attributes.end();
+        self.attributes.end(pool);
         self.estimate.scope(cost)
     }
 

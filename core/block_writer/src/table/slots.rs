@@ -16,13 +16,16 @@ use crate::trace::Scalar;
 
 /// In a leaf of its own a value is there or not.
 const THERE: u8 = 1;
-const ABSENT: u8 = 0;
 
 /// All leaves of single attributes that one kind of owner has.
 pub(crate) struct Slots<'b> {
     slots: Vec<Slot<'b>>,
     /// By number of the key, which are the lowest of the pool: slot + 1, or 0.
     by_key: Vec<u8>,
+    /// Indexes of the leaves that were offered a value of the current owner.
+    offered: Vec<u8>,
+    /// The number of the current owner in the page.
+    owner: usize,
 }
 
 struct Slot<'b> {
@@ -83,6 +86,8 @@ impl<'b> Slots<'b> {
         let mut slots = Self {
             slots: Vec::new(),
             by_key: Vec::new(),
+            offered: Vec::new(),
+            owner: 0,
         };
         for (position, leaf) in schema.leaves.iter().enumerate() {
             let of_scope = match leaf.column {
@@ -142,6 +147,7 @@ impl<'b> Slots<'b> {
                 cost = slot.give_up(key, attributes, pool);
             }
             if slot.offer(scalar, &mut other) {
+                self.offered.push(number - 1);
                 return cost;
             }
         }
@@ -152,17 +158,20 @@ impl<'b> Slots<'b> {
     /// The owner has no more attributes.
     #[inline]
     pub(crate) fn end_owner(&mut self, pool: &Pool<'_>) {
-        for slot in &mut self.slots {
-            slot.end_owner(pool);
+        for index in self.offered.drain(..) {
+            self.slots[usize::from(index)].end_owner(self.owner, pool);
         }
+        self.owner += 1;
     }
 
     /// A slot without an owner.
     #[inline]
     pub(crate) fn push_none(&mut self) {
-        for slot in &mut self.slots {
-            slot.presence.push(ABSENT);
-        }
+        self.owner += 1;
+    }
+
+    pub(crate) fn has_leaf(&self, key: Text) -> bool {
+        matches!(self.by_key.get(key.0 as usize), Some(1..))
     }
 
     /// Bytes of texts without a dictionary.
@@ -179,7 +188,9 @@ impl<'b> Slots<'b> {
         levels: &mut Levels,
         end: &mut PageEnd<'_, '_>,
     ) -> Result<(), EncodeError> {
+        let owners = std::mem::take(&mut self.owner);
         for slot in &mut self.slots {
+            slot.presence.fill_up(owners);
             let below = slot.presence.below(THERE, slot.repeated);
             match &mut slot.leaf {
                 SlotLeaf::Text(leaf) => leaf.end_page_below(levels, below, end).await?,
@@ -231,7 +242,12 @@ impl<'b> Slot<'b> {
     fn offer(&mut self, scalar: Scalar, other: &mut impl FnMut() -> ValueView<'b>) -> bool {
         let kind = self.kind();
         self.pending = match (scalar, kind) {
-            (Scalar::Text(text), Kind::String) => Pending::Text(text),
+            (Scalar::Text(text), Kind::String) => {
+                if let SlotLeaf::Text(leaf) = &self.leaf {
+                    leaf.values.prefetch(text);
+                }
+                Pending::Text(text)
+            }
             (Scalar::Int(number), Kind::Int) => Pending::Int(number),
             (Scalar::Other, _) if self.repeated => match other() {
                 // An array without elements would be no value here; the generic list keeps it.
@@ -246,23 +262,19 @@ impl<'b> Slot<'b> {
     }
 
     #[inline]
-    fn end_owner(&mut self, pool: &Pool<'_>) {
-        if matches!(self.pending, Pending::Nothing) {
-            self.presence.push(ABSENT);
-            return;
-        }
+    fn end_owner(&mut self, owner: usize, pool: &Pool<'_>) {
         match std::mem::replace(&mut self.pending, Pending::Nothing) {
             Pending::Nothing => {}
             Pending::Text(text) => {
-                self.presence.push(THERE);
+                self.presence.push_at(owner, THERE);
                 self.push_text(text, pool);
             }
             Pending::Int(number) => {
-                self.presence.push(THERE);
+                self.presence.push_at(owner, THERE);
                 self.push_int(number);
             }
             Pending::Array(list) => {
-                self.presence.push(THERE);
+                self.presence.push_at(owner, THERE);
                 if list.len() > 1 {
                     self.presence.more(list.len() - 1);
                     pool.store((list.len() - 1) * VALUE_BYTES as usize);
@@ -278,6 +290,7 @@ impl<'b> Slot<'b> {
         }
     }
 
+    #[inline(always)]
     fn push_text(&mut self, text: Text, pool: &Pool<'_>) {
         match &mut self.leaf {
             SlotLeaf::Text(leaf) => leaf.values.push(text, pool),

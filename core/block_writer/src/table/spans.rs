@@ -43,6 +43,7 @@ pub(crate) struct Spans<'b> {
     slots: Slots<'b>,
     /// Version 5; with their seconds.
     rounded: Vec<(u32, Leaf<Numbers<u32>>)>,
+    last_second: u64,
     rows: u32,
     estimate: Estimate,
 }
@@ -93,6 +94,7 @@ impl<'b> Spans<'b> {
                 .enumerate()
                 .filter_map(rounded)
                 .collect(),
+            last_second: 0,
             rows: 0,
             estimate,
         })
@@ -141,7 +143,7 @@ impl<'b> Spans<'b> {
             let generic = &mut self.attributes;
             attributes += self.slots.push(generic, attribute, || all.other(), pool);
         }
-        self.attributes.end();
+        self.attributes.end(pool);
         self.slots.end_owner(pool);
         let ids = 8 + parent_id.len();
         let mut cost = self.estimate.span(ids, attributes);
@@ -158,8 +160,18 @@ impl<'b> Spans<'b> {
         for (column, leaf) in counts {
             leaf.values.push(column.get(row).cast_signed());
         }
+        // The spans of a trace mostly start in the same second, which saves the divisions.
+        let second = placed.start.div_ceil(NANOS_PER_SECOND);
+        let is_same_second = std::mem::replace(&mut self.last_second, second) == second;
         for (seconds, leaf) in &mut self.rounded {
-            leaf.values.push(rounded(placed.start, *seconds));
+            let last = leaf
+                .values
+                .first(usize::MAX)
+                .last()
+                .copied()
+                .filter(|_| is_same_second);
+            leaf.values
+                .push(last.unwrap_or_else(|| rounded(placed.start, *seconds)));
         }
         cost
     }

@@ -118,8 +118,9 @@ impl<'b> Tables<'b> {
         let mut at = 0;
         let mut rep = 0;
         for of_resource in row.groups.groups.chunk_by(|a, b| a.rank == b.rank) {
-            let resource = &row.contexts.resources[of_resource[0].resource as usize];
-            let (of_this, service_name) = self.resources.push(resource, rep, row.pool);
+            let number = of_resource[0].resource;
+            let resource = &row.contexts.resources[number as usize];
+            let (of_this, service_name) = self.resources.push(number, resource, rep, row.pool);
             cost += of_this;
             let mut stats = ServiceStats {
                 service_name,

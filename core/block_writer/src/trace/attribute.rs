@@ -5,7 +5,7 @@ use std::ops::Range;
 use vivace_model::{AttributesView, Column, OwnedAttributes, ValueType, ValueView, View};
 
 use super::source::Source;
-use crate::pool::{Numbers, Text};
+use crate::pool::{Numbers, Pool, Text};
 
 /// A value as far as it fits 64 bits. Doubles are kept as bits, so that equal ones are equal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -90,6 +90,30 @@ impl<'s, 'b> Attributes<'s, 'b> {
     #[cold]
     pub(crate) fn other(&mut self) -> ValueView<'b> {
         self.others.find(self.range.start - 1)
+    }
+
+    /// Appends words that are equal only for equal attributes in the same order. None: a value is not a scalar or an array of strings.
+    pub(crate) fn fingerprint(mut self, pool: &Pool<'_>, out: &mut Vec<u64>) -> Option<()> {
+        while let Some((key, scalar)) = self.next() {
+            let tag = u64::from(key.0) << 4 | u64::from(self.keys.get(self.range.start - 1) & 15);
+            match scalar {
+                Scalar::Text(text) => out.extend([tag, text.0.into()]),
+                Scalar::Other => {
+                    let ValueView::Array(list) = self.other() else {
+                        return None;
+                    };
+                    out.extend([tag, list.len() as u64]);
+                    for element in list {
+                        let ValueView::String(text) = element else {
+                            return None;
+                        };
+                        out.push(pool.find(text).0.into());
+                    }
+                }
+                _ => out.extend([tag, self.values.get(self.range.start - 1)]),
+            }
+        }
+        Some(())
     }
 
     /// All of them.

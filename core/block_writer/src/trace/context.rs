@@ -2,6 +2,7 @@
 
 use std::hash::{BuildHasher, Hash, Hasher};
 
+use foldhash::HashMap;
 use foldhash::fast::RandomState;
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
@@ -13,6 +14,7 @@ use super::gather::Placed;
 use super::group::ContextsOf;
 use super::order::KeyOrder;
 use super::source::Source;
+use crate::limits::FINGERPRINTED_RESOURCES;
 use crate::pool::{Pool, Text};
 
 /// A resource as it is stored.
@@ -26,7 +28,7 @@ pub(crate) struct Resource<'b> {
     pub(crate) service_name: Text,
     /// Which of the attributes stands in the leaf of service names: the last such text, but no empty one beside others, since there it
     /// means that there is none.
-    pub(crate) named: Option<usize>,
+    pub(crate) named: Option<(usize, Text)>,
 }
 
 /// An instrumentation scope as it is stored.
@@ -87,6 +89,8 @@ impl<'b> Contexts<'b> {
         };
         let mut known = Index::default();
         let mut order = KeyOrder::default();
+        // Most resources come in many batches. Only the first copy is decoded and sorted.
+        let (mut by_fingerprint, mut words) = (HashMap::<Box<[u64]>, u32>::default(), Vec::new());
         for source in sources {
             let view = source.view;
             let mut batch = Batch {
@@ -96,10 +100,21 @@ impl<'b> Contexts<'b> {
                 scope_of: view.scope_indexes(),
             };
             for index in 0..view.resource_count() {
-                let resource = Resource::new(source, index, pool, service_name, &mut order);
-                batch
-                    .resources
-                    .push(found.add_resource(resource, &mut known));
+                words.clear();
+                words.push(view.resource(index).dropped_attributes_count().into());
+                let fingerprint = source
+                    .resource(index)
+                    .fingerprint(pool, &mut words)
+                    .map(|()| &words[..]);
+                let seen = fingerprint.and_then(|words| by_fingerprint.get(words).copied());
+                batch.resources.push(seen.unwrap_or_else(|| {
+                    let resource = Resource::new(source, index, pool, service_name, &mut order);
+                    let number = found.add_resource(resource, &mut known);
+                    if by_fingerprint.len() < FINGERPRINTED_RESOURCES {
+                        by_fingerprint.extend(fingerprint.map(|words| (words.into(), number)));
+                    }
+                    number
+                }));
                 pause.step().await;
             }
             for index in 0..view.scope_count() {
@@ -188,7 +203,7 @@ impl<'b> Resource<'b> {
             attributes,
             dropped_attributes: source.view.resource(index).dropped_attributes_count(),
             service_name: first.map_or(Text::EMPTY, |(_, text)| text),
-            named: named.map(|(at, _)| at),
+            named,
         }
     }
 }

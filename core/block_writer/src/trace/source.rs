@@ -74,9 +74,12 @@ impl<'b> Source<'b> {
         let start = |row| self.span.starts().get(row) as usize;
         let (keys, values) = (self.span.keys(), self.span.values());
         for at in start(rows.start)..start(rows.end) {
-            if ValueType::from_code(keys.get(at) & 15) == Some(ValueType::String) {
-                self.numbers.prefetch(values.get(at) as u32);
-            }
+            let is_text = keys.get(at) & 15 == ValueType::String as u32;
+            self.numbers.prefetch(std::hint::select_unpredictable(
+                is_text,
+                values.get(at) as u32,
+                0,
+            ));
         }
     }
 
