@@ -18,30 +18,34 @@ const CELLS_PER_PAUSE: usize = 8192;
 #[derive(Default)]
 pub struct Pool {
     strings: ByteArrays,
-    numbers: HashTable<u32>,
+    /// The hash and the number of each string. The table grows without reading the strings again.
+    numbers: HashTable<(u32, u32)>,
     state: RandomState,
     elements: Vec<u64>,
 }
 
+/// The table uses the lowest and the highest bits of a hash.
+fn widen(hash: u32) -> u64 {
+    u64::from(hash) << 32 | u64::from(hash)
+}
+
 impl Pool {
     pub fn number(&mut self, text: &[u8]) -> u32 {
-        let Self {
-            strings,
-            numbers,
-            state,
-            ..
-        } = self;
-        let of = |number: &u32| strings.get(*number as usize).unwrap_or_default();
-        let entry = numbers.entry(
-            state.hash_one(text),
-            |number| of(number) == text,
-            |number| state.hash_one(of(number)),
-        );
-        let add = || {
-            strings.push(text);
-            strings.len() as u32 - 1
-        };
-        *entry.or_insert_with(add).get()
+        let hash = self.state.hash_one(text) as u32;
+        self.find_by_hash(hash, text).unwrap_or_else(|| {
+            let number = self.strings.len() as u32;
+            self.strings.push(text);
+            self.numbers
+                .insert_unique(widen(hash), (hash, number), |slot| widen(slot.0));
+            number
+        })
+    }
+
+    #[inline]
+    fn find_by_hash(&self, hash: u32, text: &[u8]) -> Option<u32> {
+        let is_equal =
+            |slot: &(u32, u32)| slot.0 == hash && self.strings.get(slot.1 as usize) == Some(text);
+        self.numbers.find(widen(hash), is_equal).map(|slot| slot.1)
     }
 
     /// Returns the distinct strings so far, by their numbers.
@@ -51,10 +55,7 @@ impl Pool {
 
     /// Returns the number of a string without adding it.
     pub fn find(&self, text: &[u8]) -> Option<u32> {
-        let is_equal = |number: &u32| self.strings.get(*number as usize) == Some(text);
-        self.numbers
-            .find(self.state.hash_one(text), is_equal)
-            .copied()
+        self.find_by_hash(self.state.hash_one(text) as u32, text)
     }
 
     pub fn memory_bytes(&self) -> usize {

@@ -3,6 +3,7 @@
 mod build;
 mod data;
 mod directory;
+mod distinct;
 mod lanes;
 pub mod limits;
 mod pages;

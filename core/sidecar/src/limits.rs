@@ -32,3 +32,6 @@ pub const CHUNK_BYTES: usize = 256 << 20;
 
 /// Decompressed size of one lane, and of the summary.
 pub const LANE_BYTES: usize = 8 << 20;
+
+/// Slots of the cache that keeps repeated values from being hashed again; a power of two.
+pub const RECENT_CELLS: usize = 16_384;

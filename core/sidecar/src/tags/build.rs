@@ -13,9 +13,11 @@ use vivace_traceql::Intrinsic;
 use super::encoding::{INTRINSICS, LEVELS, compress, field_record, name_records};
 use super::limits::{
     self, BYTES_PER_SPAN, COLLECTED_BYTES, ENTRY_BYTES, FIELD_BYTES_PER_VALUE, FIELD_VALUES,
-    FIELD_VALUES_LEAST, INLINE_BYTES, NAME_BYTES, RECENT_CELLS, SPANS_PER_VALUE, VALUES_PER_PAUSE,
+    FIELD_VALUES_LEAST, INLINE_BYTES, NAME_BYTES, SPANS_PER_VALUE, VALUES_PER_PAUSE,
 };
 use super::{NAMES, Names, VALUES, is_service_name};
+use crate::distinct::column_slots;
+use crate::distinct::{Cell, RecentCells};
 use crate::section::{ChunkAt, Failure, SectionBuilder};
 use crate::writer::Sections;
 
@@ -61,27 +63,6 @@ impl Distinct {
     }
 }
 
-/// Direct-mapped cache of the cells of one column or table that were added last. It saves nearly all hash lookups.
-struct Recent(Box<[(u64, u64); RECENT_CELLS]>);
-
-impl Default for Recent {
-    fn default() -> Self {
-        // These are nil cells, which need not be added.
-        Self(Box::new([(0, 0); RECENT_CELLS]))
-    }
-}
-
-impl Recent {
-    /// Also remembers the cell.
-    #[inline(always)]
-    fn has(&mut self, field: usize, kind: CellKind, bits: u64) -> bool {
-        const GOLDEN: u64 = 0x9e37_79b9_7f4a_7c15;
-        let cell = ((field as u64) << 8 | kind as u64, bits);
-        let mixed = (bits ^ bits >> 32 ^ cell.0 << 24).wrapping_mul(GOLDEN) >> 48;
-        std::mem::replace(&mut self.0[mixed as usize % RECENT_CELLS], cell) == cell
-    }
-}
-
 impl TagsBuilder {
     fn has_too_many_names(&self) -> bool {
         self.name_count > limits::NAMES || self.name_bytes > NAME_BYTES
@@ -111,15 +92,15 @@ impl TagsBuilder {
     fn add(
         &mut self,
         field: usize,
-        (kind, bits): (CellKind, u64),
+        (key, kind, bits): Cell,
         (words, strings): (&[u64], &Strings),
-        recent: &mut Recent,
+        recent: &mut RecentCells,
     ) -> bool {
         if !kind.is_array() {
             self.add_scalar(field, kind, bits, strings);
         }
         for (kind, bits) in elements_of(kind, words) {
-            if !recent.has(field, kind, bits) {
+            if recent.insert((key, kind, bits)) {
                 self.add_scalar(field, kind, bits, strings);
             }
         }
@@ -188,13 +169,13 @@ impl TagsBuilder {
             let (Some(cells), Some(field)) = (chunk.cells(&column), self.field(column)) else {
                 continue;
             };
-            let recent = &mut Recent::default();
+            let recent = &mut RecentCells::new(column_slots(cells));
             for (cell, &bits) in cells.bits.iter().enumerate() {
                 let kind = cells.kind(cell);
-                if !recent.has(field, kind, bits)
+                if recent.insert((0, kind, bits))
                     && !self.add(
                         field,
-                        (kind, bits),
+                        (0, kind, bits),
                         (cells.array(bits), &cells.strings),
                         recent,
                     )
@@ -219,17 +200,24 @@ impl TagsBuilder {
             is_name.then(|| self.field(Column::Attribute(level, key.into())))?
         };
         let mut fields: Vec<_> = (0..table.key_strings.len() as u64).map(field_of).collect();
-        let recent = &mut Recent::default();
+        let recent = &mut RecentCells::new(table.bits.len());
         let steps = (table.keys.chunks(VALUES_PER_PAUSE))
             .zip(table.kinds.chunks(VALUES_PER_PAUSE))
             .zip(table.bits.chunks(VALUES_PER_PAUSE));
         for ((keys, kinds), bits) in steps {
-            for ((&key, &kind), &bits) in keys.iter().zip(kinds).zip(bits) {
+            let cells = keys
+                .iter()
+                .zip(kinds)
+                .zip(bits)
+                .map(|((&key, &kind), &bits)| (key, kind, bits));
+            for at in recent.filter(cells, |key| {
+                fields.get(key as usize).is_some_and(Option::is_some)
+            }) {
+                let (key, kind, bits) = (keys[at as usize], kinds[at as usize], bits[at as usize]);
                 if let Some(&Some(field)) = fields.get(key as usize)
-                    && !recent.has(field, kind, bits)
                     && !self.add(
                         field,
-                        (kind, bits),
+                        (key, kind, bits),
                         (table.array(bits), &table.strings),
                         recent,
                     )

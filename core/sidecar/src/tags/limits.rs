@@ -30,6 +30,3 @@ pub const SECTION_BYTES: usize = 4 << 20;
 
 /// Values between two pauses.
 pub const VALUES_PER_PAUSE: usize = 50_000;
-
-/// Slots of the cache that keeps repeated values from being looked up again.
-pub const RECENT_CELLS: usize = 2048;

@@ -6,8 +6,10 @@ use vivace_columns::{
 use vivace_pause::Pause;
 
 use super::filter::page_of;
-use super::limits::{RECENT_VALUES, VALUES_PER_PAUSE};
+use super::limits::VALUES_PER_PAUSE;
 use super::term::{INTRINSICS, Key, Term};
+use crate::distinct::RecentCells;
+use crate::distinct::column_slots;
 
 /// Terms are collected in ranges of hashes, each of which is sorted without a pause. Divides `BUCKETS`.
 pub(super) const RANGES: usize = 16;
@@ -24,8 +26,6 @@ const LEVELS: [Level; 5] = [
 #[derive(Default)]
 pub(super) struct Collector {
     pub ranges: [Vec<Term>; RANGES],
-    /// Direct-mapped cache of the cells of one column or table that were hashed last: key number and kind, then bits.
-    recent: Vec<(u64, u64)>,
 }
 
 /// What the bits of cells refer to.
@@ -35,6 +35,18 @@ struct Source<'c> {
     keys: Vec<Key>,
     /// By key number: its own term was added.
     is_present: Vec<bool>,
+    recent: RecentCells,
+}
+
+impl<'c> Source<'c> {
+    fn new(strings: &'c Strings, keys: Vec<Key>, cells: usize) -> Self {
+        Self {
+            strings,
+            is_present: vec![false; keys.len()],
+            keys,
+            recent: RecentCells::new(cells),
+        }
+    }
 }
 
 impl Collector {
@@ -44,7 +56,7 @@ impl Collector {
 
     pub fn memory_bytes(&self) -> usize {
         let terms: usize = self.ranges.iter().map(Vec::capacity).sum();
-        terms * size_of::<Term>() + self.recent.capacity() * size_of::<(u64, u64)>()
+        terms * size_of::<Term>()
     }
 
     /// Adds everything that is indexed: generic attributes, attributes with columns of their own, and intrinsics.
@@ -73,12 +85,18 @@ impl Collector {
     async fn add_table(&mut self, table: &AttributeTable, pause: Pause) {
         let names = (0..table.key_strings.len() as u64).map(|key| table.key_strings.get(key));
         let keys = names.map(|name| Key::of_attribute(table.level, name));
-        let mut source = self.begin(&table.strings, keys.collect(), table.bits.len());
+        let mut source = Source::new(&table.strings, keys.collect(), table.bits.len());
         let steps = (table.keys.chunks(VALUES_PER_PAUSE))
             .zip(table.kinds.chunks(VALUES_PER_PAUSE))
             .zip(table.bits.chunks(VALUES_PER_PAUSE));
         for ((keys, kinds), bits) in steps {
-            for ((&key, &kind), &bits) in keys.iter().zip(kinds).zip(bits) {
+            let cells = keys
+                .iter()
+                .zip(kinds)
+                .zip(bits)
+                .map(|((&key, &kind), &bits)| (key, kind, bits));
+            for at in source.recent.filter(cells, |_| true) {
+                let (key, kind, bits) = (keys[at as usize], kinds[at as usize], bits[at as usize]);
                 self.add(&mut source, key, (kind, bits), || table.array(bits));
             }
             pause().await;
@@ -86,24 +104,14 @@ impl Collector {
     }
 
     async fn add_cells(&mut self, key: Key, cells: &Cells, pause: Pause) {
-        let mut source = self.begin(&cells.strings, Vec::from([key]), cells.len());
+        let mut source = Source::new(&cells.strings, Vec::from([key]), column_slots(cells));
         for (step, bits) in cells.bits.chunks(VALUES_PER_PAUSE).enumerate() {
-            for (&bits, cell) in bits.iter().zip(step * VALUES_PER_PAUSE..) {
-                let kind = cells.kind(cell);
+            let cell = |at: usize| (0, cells.kind(step * VALUES_PER_PAUSE + at), bits[at]);
+            for at in source.recent.filter((0..bits.len()).map(cell), |_| true) {
+                let (_, kind, bits) = cell(at as usize);
                 self.add(&mut source, 0, (kind, bits), || cells.array(bits));
             }
             pause().await;
-        }
-    }
-
-    fn begin<'c>(&mut self, strings: &'c Strings, keys: Vec<Key>, cells: usize) -> Source<'c> {
-        let slots = cells.next_power_of_two().min(RECENT_VALUES);
-        self.recent.clear();
-        self.recent.resize(slots, (u64::MAX, 0));
-        Source {
-            strings,
-            is_present: vec![false; keys.len()],
-            keys,
         }
     }
 
@@ -115,26 +123,14 @@ impl Collector {
         (kind, bits): (CellKind, u64),
         array: impl FnOnce() -> &'c [u64],
     ) {
-        if !self.is_recent(key, kind, bits) {
-            self.add_new(source, key, kind, bits);
-            if kind.is_array() {
-                for (kind, bits) in elements_of(kind, array()) {
-                    if !self.is_recent(key, kind, bits) {
-                        self.add_new(source, key, kind, bits);
-                    }
+        self.add_new(source, key, kind, bits);
+        if kind.is_array() {
+            for (kind, bits) in elements_of(kind, array()) {
+                if source.recent.insert((key, kind, bits)) {
+                    self.add_new(source, key, kind, bits);
                 }
             }
         }
-    }
-
-    /// Also remembers the cell.
-    #[inline]
-    fn is_recent(&mut self, key: u32, kind: CellKind, bits: u64) -> bool {
-        const GOLDEN: u64 = 0x9e37_79b9_7f4a_7c15;
-        let cell = (u64::from(key) << 8 | kind as u64, bits);
-        let mixed = (bits ^ bits >> 32 ^ cell.0 << 24).wrapping_mul(GOLDEN) >> 48;
-        let slot = mixed as usize & (self.recent.len() - 1);
-        std::mem::replace(&mut self.recent[slot], cell) == cell
     }
 
     fn add_new(&mut self, source: &mut Source<'_>, number: u32, kind: CellKind, bits: u64) {

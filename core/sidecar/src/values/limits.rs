@@ -29,6 +29,3 @@ pub const TERMS: usize = 128;
 
 /// Values that are hashed between two pauses.
 pub const VALUES_PER_PAUSE: usize = 32_768;
-
-/// Slots of the cache that keeps repeated values from being hashed again; a power of two.
-pub const RECENT_VALUES: usize = 8192;

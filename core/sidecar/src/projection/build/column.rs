@@ -12,6 +12,9 @@ use crate::projection::limits::{COLUMNS, LONG_VALUE_BYTES};
 use crate::projection::name::Name;
 use crate::projection::run::Run;
 
+/// The strings of a larger dictionary are not in the CPU's cache.
+const PREFETCHED_DICTIONARY_LEN: usize = 4096;
+
 /// Runs in the order in which they came. A page has one for each chunk of the block.
 #[derive(Default)]
 pub(super) struct RunLog {
@@ -143,7 +146,7 @@ impl Columns {
     pub fn memory_bytes(&self) -> usize {
         /// A name and its entry in `numbers`; the end of a value and its entry in a hash table.
         const NAME_BYTES: usize = 96;
-        const VALUE_BYTES: usize = 12;
+        const VALUE_BYTES: usize = 16;
         // The unused capacity of a large buffer is not resident.
         let used = |pool: &Pool| {
             pool.strings().concatenated().0.len() + pool.strings().len() * VALUE_BYTES
@@ -202,6 +205,17 @@ impl<'c> Translator<'c> {
         kind: CellKind,
         cells: &mut RunCells,
     ) {
+        if kind == CellKind::String && self.known.len() > PREFETCHED_DICTIONARY_LEN {
+            for &bits in &cells.values {
+                if self
+                    .known
+                    .get(bits as usize)
+                    .is_some_and(|known| known.0 == 0)
+                {
+                    vivace_model::prefetch_bytes(self.strings.get(bits));
+                }
+            }
+        }
         if kind == CellKind::String || kind.is_array() {
             cells
                 .values

@@ -33,6 +33,8 @@ struct OwnColumn<'c> {
     cells: &'c Cells,
     /// By owner: its cell, `NONE` or `HIDDEN`. Empty if each owner has a cell.
     positions: Vec<u32>,
+    /// The bits of all cells, if they are equal.
+    constant: Option<u64>,
     translator: Translator<'c>,
 }
 
@@ -52,6 +54,11 @@ impl<'c> OwnColumn<'c> {
             number,
             cells,
             positions,
+            constant: cells
+                .bits
+                .first()
+                .copied()
+                .filter(|first| cells.bits.iter().all(|bits| bits == first)),
             translator: Translator::new(&cells.strings, &cells.elements),
         })
     }
@@ -80,20 +87,26 @@ impl<'c> OwnColumn<'c> {
     ) {
         let (bits, positions) = (&self.cells.bits[..], &self.positions[..]);
         let position = |owner: &u32| positions.get(*owner as usize).copied().unwrap_or(*owner);
-        let (least, greatest) = owners
-            .iter()
-            .map(position)
-            .fold((NONE, 0), |(least, greatest), cell| {
-                (least.min(cell), greatest.max(cell))
-            });
+        let (least, greatest) = match owners.first() {
+            Some(_) if positions.is_empty() && bits.len() == self.cells.owners as usize => (0, 0),
+            _ => owners
+                .iter()
+                .map(position)
+                .fold((NONE, 0), |(least, greatest), cell| {
+                    (least.min(cell), greatest.max(cell))
+                }),
+        };
         match self.cells.kinds {
             _ if least == NONE => {}
             Kinds::All(kind) if (greatest as usize) < bits.len() && kind != CellKind::Nil => {
-                out.fill(
-                    first,
-                    kind,
-                    owners.iter().map(|owner| bits[position(owner) as usize]),
-                );
+                match self.constant {
+                    Some(bits) => out.fill(first, kind, std::iter::repeat_n(bits, owners.len())),
+                    None => out.fill(
+                        first,
+                        kind,
+                        owners.iter().map(|owner| bits[position(owner) as usize]),
+                    ),
+                };
                 self.translator
                     .apply(columns, (self.number, group), kind, out);
             }
@@ -176,6 +189,11 @@ impl<'c> Table<'c> {
                 .map_or(table.keys.len(), |start| *start as usize)
         };
         let firsts: Vec<usize> = owners.iter().map(|owner| start(*owner)).collect();
+        // These reads then overlap with those of the keys.
+        firsts
+            .iter()
+            .filter_map(|row| table.bits.get(*row))
+            .for_each(vivace_model::prefetch);
         let count = start(owners[0] + 1) - firsts[0];
         let mut is_uniform = owners
             .iter()
