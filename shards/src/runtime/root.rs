@@ -1,11 +1,12 @@
 //! The one future that the driver runs: our scheduler.
 //!
 //! The driver's own loop serves sockets and timers only when it finds nothing to run. So this
-//! future runs our tasks for one slice, and if work is left rings its own bell and returns
-//! Pending: the driver then finds an empty queue, parks, and is woken at once by the bell, having
-//! served everything that was due.
+//! future runs our tasks for one slice, and if work is left starts an operation that completes at
+//! once, and returns Pending: the driver then finds an empty queue, parks, and is woken by that
+//! operation, having served everything that was due.
 
 use std::future::{Future, poll_fn};
+use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -15,25 +16,46 @@ use std::time::Duration;
 use monoio::io::IntoPollIo;
 use tokio::io::{AsyncRead, ReadBuf};
 
-use crate::context::Shard;
+use crate::context::{DriverKind, Shard};
 use crate::exec::{self, Place};
 use crate::limits::{POLLS_PER_SLICE, SLICE};
 
 /// Runs the shard's tasks until the run is over.
 pub(crate) async fn root(shard: Rc<Shard>, bell: UnixStream) -> std::io::Result<()> {
+    let empty_reads = match shard.driver {
+        DriverKind::Uring => Some(empty_reads(bell.try_clone()?)?),
+        _ => None,
+    };
     let bell = monoio::net::UnixStream::from_std(bell)?.into_poll_io()?;
     let mut root = Root {
         shard,
         bell,
+        empty_reads,
         alarm: Alarm::default(),
     };
     poll_fn(move |cx| root.turn(cx)).await;
     Ok(())
 }
 
+type EmptyReads = Pin<Box<dyn Future<Output = ()>>>;
+
+/// Returns a future that leaves a read of no bytes on the shard's ring whenever it is polled. That wakes the shard with one system
+/// call, where ringing and hearing the bell takes five.
+fn empty_reads(socket: UnixStream) -> std::io::Result<EmptyReads> {
+    let file = monoio::fs::File::from_std(OwnedFd::from(socket).into())?;
+    Ok(Box::pin(async move {
+        loop {
+            // A failure is a completion too.
+            let _ = file.read_at(Vec::new(), 0).await;
+        }
+    }))
+}
+
 struct Root {
     shard: Rc<Shard>,
     bell: <monoio::net::UnixStream as IntoPollIo>::PollIo,
+    /// None with epoll.
+    empty_reads: Option<EmptyReads>,
     alarm: Alarm,
 }
 
@@ -50,7 +72,7 @@ impl Root {
     }
 
     /// Runs one slice, or until there is nothing to do. On Pending the driver is certain to wake
-    /// us: by the bell, by the alarm, or by a socket.
+    /// us: by an empty read, the bell, the alarm or a socket.
     fn run_until_parked(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         loop {
             let shard = &self.shard;
@@ -58,6 +80,9 @@ impl Root {
                 return Poll::Ready(());
             }
             if run_slice(shard) {
+                if let Some(reads) = &mut self.empty_reads {
+                    return reads.as_mut().poll(cx);
+                }
                 shard.inbox.ring();
                 return Poll::Pending;
             }
