@@ -591,3 +591,46 @@ fn equal_resources_and_scopes_are_stored_once() {
         (2, 1, 1)
     );
 }
+
+#[test]
+fn repeated_attributes_keep_their_values_across_batches_requests_and_limits() {
+    let mut scanner = Scanner::new();
+    for (round, max_attribute_bytes) in [(0, 0), (1, 0), (1, 20)] {
+        // These differ only in the middle, and each request has others at the same offsets.
+        let attributes = |trace: u8, len: usize| {
+            let value = |number: u8| format!("{:-^41}", (number / 2 + round) % 5);
+            vec![
+                text("first", &value(trace)[..len]),
+                text("second", &value(trace / 8)[..len]),
+            ]
+        };
+        let sent = (1..=40).map(|trace| Span {
+            trace_id: u128::from(trace).to_be_bytes().into(),
+            attributes: attributes(trace, 41),
+            ..span("s")
+        });
+        let options = ScanOptions {
+            max_attribute_bytes,
+            ..OPTIONS
+        };
+        let scanned = scanner
+            .scan("t", &request(sent.collect()).encode_to_vec(), &options)
+            .unwrap();
+        let (len, truncated) = if max_attribute_bytes == 0 {
+            (41, 0)
+        } else {
+            (20, 80)
+        };
+        assert_eq!(
+            (
+                scanned.batches.len(),
+                scanned.accepted_spans,
+                scanned.truncated.span
+            ),
+            (2, 40, truncated)
+        );
+        for Flat { span, .. } in scanned.batches.iter().flat_map(|(_, batch)| spans(batch)) {
+            assert_eq!(span.attributes, attributes(span.trace_id[15], len));
+        }
+    }
+}

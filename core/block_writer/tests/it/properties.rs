@@ -243,3 +243,43 @@ fn values_of_every_kind_as_arrays_and_not() {
         compare(&spans, &options, &built, File::open(bytes));
     }
 }
+
+#[test]
+fn resources_that_recur_over_pages_and_batches_keep_their_attributes() {
+    let text = |text: &str| Any::String(text.into());
+    // Each differs from another only in its type or in one element.
+    let values = [
+        text("x"),
+        Any::Int(1),
+        Any::Bool(true),
+        Any::Double(1),
+        Any::Bytes(vec![1]),
+        Any::Bytes(vec![2]),
+        Any::Array(Vec::new()),
+        Any::Array(vec![text("x"), text("y")]),
+        Any::Array(vec![text("x"), text("z")]),
+        Any::Array(vec![Any::Int(1); 3]),
+    ];
+    let mut resources = vec![Attributes::new()];
+    for key in ["generic", "k8s.pod.name", "service.name"] {
+        for (value, copies) in values.iter().flat_map(|value| [(value, 1), (value, 2)]) {
+            let common = (0..50).map(|number| (format!("key.{number}"), Any::Int(number)));
+            resources.push(
+                common
+                    .chain(vec![(key.to_owned(), value.clone()); copies])
+                    .collect(),
+            );
+        }
+    }
+    let traces = vivace_block_writer::limits::PAGE_SLOTS as u64 / 40;
+    let spans = Vec::from_iter((1..=traces).zip(resources.iter().cycle()).map(
+        |(number, attributes)| {
+            let mut span = pages::plain_span(number);
+            span.resource.attributes = attributes.clone();
+            span
+        },
+    ));
+    let options = options(Format::VParquet5);
+    let (built, bytes) = write(&Vec::from_iter(spans.chunks(500).map(batch)), &options);
+    compare(&spans, &options, &built, File::open(bytes));
+}
