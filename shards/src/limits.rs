@@ -182,3 +182,6 @@ pub const SPAN_ATTRIBUTES: usize = 64;
 
 /// Bytes of a text in such a span; the rest is cut off.
 pub const SPAN_TEXT_BYTES: usize = 2048;
+
+/// Log appends that a shard has in flight on io_uring, each with a ring and two file descriptors. Threads take further ones.
+pub const DISK_RINGS_PER_SHARD: usize = 8;

@@ -1,6 +1,6 @@
 //! The embedded ingest log: records made durable on the local disk, in order, by partition.
 //!
-//! [`Handle::append`] resolves after fdatasync (one for all that wait), [`Handle::read`] gives
+//! [`Handle::append`] resolves after a sync (one for all that wait), [`Handle::read`] gives
 //! records back in order, consumer groups commit how far they are. See README.md for the
 //! invariants, and the text of each module for the format it keeps: [`frame`], `groups`, [`meta`],
 //! `dir`.

@@ -12,17 +12,21 @@ pub(super) struct Bell {
     sleeping: AtomicBool,
 }
 
+#[allow(unsafe_code, reason = "eventfd has no wrapper in std")]
+pub(super) fn eventfd() -> io::Result<File> {
+    // SAFETY: takes numbers only.
+    let fd = unsafe { libc::eventfd(0, libc::EFD_CLOEXEC) };
+    if fd < 0 {
+        return Err(io::Error::last_os_error());
+    }
+    // SAFETY: the descriptor was just made and is nobody else's.
+    Ok(unsafe { File::from_raw_fd(fd) })
+}
+
 impl Bell {
-    #[allow(unsafe_code, reason = "eventfd has no wrapper in std")]
     pub(super) fn new() -> io::Result<Arc<Self>> {
-        // SAFETY: takes numbers only.
-        let fd = unsafe { libc::eventfd(0, libc::EFD_CLOEXEC) };
-        if fd < 0 {
-            return Err(io::Error::last_os_error());
-        }
         Ok(Arc::new(Self {
-            // SAFETY: the descriptor was just made and is nobody else's.
-            file: unsafe { File::from_raw_fd(fd) },
+            file: eventfd()?,
             sleeping: AtomicBool::new(false),
         }))
     }

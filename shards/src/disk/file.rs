@@ -62,6 +62,17 @@ impl File {
         self.write(offset, buffers, true).await
     }
 
+    /// Like [`Self::write_and_sync_at`] with less CPU, but earlier writes to the file may stay unsynced.
+    #[boxed]
+    pub async fn write_through_at(&self, offset: u64, buffers: Vec<Bytes>) -> io::Result<()> {
+        check_write(offset, &buffers)?;
+        match &self.0 {
+            Inner::Real(file) => file.write_through(offset, buffers).await,
+            #[cfg(feature = "sim")]
+            Inner::Simulated(file) => file.write(offset, buffers, true).await,
+        }
+    }
+
     /// Makes everything written before survive a power loss, with the file's length.
     #[boxed]
     pub async fn sync_data(&self) -> io::Result<()> {
@@ -105,14 +116,18 @@ impl File {
     }
 
     async fn write(&self, offset: u64, buffers: Vec<Bytes>, sync: bool) -> io::Result<()> {
-        let total = buffers.iter().map(|buffer| buffer.len() as u64);
-        check_range(offset, total.fold(0, u64::saturating_add))?;
+        check_write(offset, &buffers)?;
         match &self.0 {
             Inner::Real(file) => file.write(offset, buffers, sync).await,
             #[cfg(feature = "sim")]
             Inner::Simulated(file) => file.write(offset, buffers, sync).await,
         }
     }
+}
+
+fn check_write(offset: u64, buffers: &[Bytes]) -> io::Result<()> {
+    let lengths = buffers.iter().map(|buffer| buffer.len() as u64);
+    check_range(offset, lengths.fold(0, u64::saturating_add))
 }
 
 /// The kernel counts file offsets in signed 64 bits.

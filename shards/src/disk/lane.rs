@@ -13,11 +13,13 @@ use super::meta::{self, Meta};
 use super::read::Layers;
 use super::sync::SyncThreads;
 use super::transfer::{Read, Write};
-use super::{OpenOptions, pwrite, uring};
+use super::{OpenOptions, pwrite, uring, write_through};
 use crate::context::{self, Shard};
 use crate::limits::{DISK_QUEUE, MAX_SHARDS, SHARDS_PER_DISK_LANE};
 use crate::metrics::gauge_vec;
 use crate::runtime::DiskChoice;
+
+const IO_URING: &str = "io_uring";
 
 /// One lane, shared by up to [`SHARDS_PER_DISK_LANE`] shards.
 pub(super) struct Lane {
@@ -54,7 +56,7 @@ impl Lane {
     }
 
     fn start_uring() -> io::Result<Arc<Self>> {
-        Self::start("io_uring", Some(SyncThreads::start()?), |reads, writes| {
+        Self::start(IO_URING, Some(SyncThreads::start()?), |reads, writes| {
             let bell = Bell::new()?;
             uring::start(reads, writes, Arc::clone(&bell))?;
             Ok(Some(LastRing(bell)))
@@ -127,24 +129,34 @@ impl RealFile {
         buffers: Vec<Bytes>,
         sync: bool,
     ) -> io::Result<()> {
-        if sync
-            && !buffers.is_empty()
-            && let Some(r) = ring_write(&self.fd, offset, &buffers).await
-        {
-            return r;
-        }
         let (write, promise) = Write::new(Arc::clone(&self.fd), offset, buffers, sync);
         if write.is_written() && !sync {
             return Ok(());
         }
-        if let Some(syncs) = self.lane.syncs.as_ref().filter(|_| sync) {
+        self.submit(write).await?;
+        promise.await.unwrap_or_else(|_| Err(super::stopped()))
+    }
+
+    pub(super) async fn write_through(&self, offset: u64, buffers: Vec<Bytes>) -> io::Result<()> {
+        if self.lane.name != IO_URING {
+            return self.write(offset, buffers, true).await;
+        }
+        let (write, promise) = Write::new(Arc::clone(&self.fd), offset, buffers, true);
+        if let Some(unfinished) = write_through::execute(write).await {
+            self.submit(unfinished).await?;
+        }
+        promise.await.unwrap_or_else(|_| Err(super::stopped()))
+    }
+
+    async fn submit(&self, write: Write) -> io::Result<()> {
+        if let Some(syncs) = self.lane.syncs.as_ref().filter(|_| write.sync) {
             syncs.submit(write).await?;
         } else if self.lane.writes.send_async(write).await.is_ok() {
             self.lane.ring();
         } else {
             return Err(super::stopped());
         }
-        promise.await.unwrap_or_else(|_| Err(super::stopped()))
+        Ok(())
     }
 
     pub(super) async fn on_meta<T: Send + 'static>(
@@ -289,88 +301,4 @@ pub(super) fn current() -> io::Result<Arc<Lane>> {
         None => suitable(),
     };
     Ok(lane?)
-}
-
-struct Ring {
-    of: std::sync::Weak<Fd>,
-    file: Option<monoio::fs::File>,
-    memory: std::cell::RefCell<Vec<u8>>,
-    tail: std::cell::RefCell<(u64, Vec<u8>)>,
-}
-thread_local! { static RINGS: std::cell::RefCell<std::mem::ManuallyDrop<Vec<std::rc::Rc<Ring>>>> = Default::default(); }
-static MODE: std::sync::LazyLock<u8> =
-    std::sync::LazyLock::new(|| std::env::var("RING").map_or(0, |m| m.parse().unwrap()));
-// 1: write, fdatasync. 2: O_DSYNC. 3: O_DSYNC|O_DIRECT.
-async fn ring_write(fd: &Arc<Fd>, offset: u64, buffers: &[Bytes]) -> Option<io::Result<()>> {
-    use monoio::buf::IoBuf;
-    use std::os::unix::fs::{FileExt, OpenOptionsExt};
-    if *MODE == 0 {
-        return None;
-    }
-    let ring = RINGS.with_borrow_mut(|all| {
-        all.retain(|r| r.of.strong_count() > 0);
-        if let Some(r) = all.iter().find(|r| r.of.as_ptr() == Arc::as_ptr(fd)) {
-            return r.clone();
-        }
-        let path = format!("/proc/self/fd/{}", fd.raw());
-        let is_log = std::fs::read_link(&path)
-            .unwrap()
-            .to_string_lossy()
-            .contains("/segment-");
-        let flags = [0, 0, libc::O_DSYNC, libc::O_DSYNC | libc::O_DIRECT][*MODE as usize];
-        let file = is_log.then(|| {
-            eprintln!("RING {}", *MODE);
-            monoio::fs::File::from_std(
-                std::fs::OpenOptions::new()
-                    .write(true)
-                    .custom_flags(flags)
-                    .open(&path)
-                    .unwrap(),
-            )
-            .unwrap()
-        });
-        all.push(std::rc::Rc::new(Ring {
-            of: Arc::downgrade(fd),
-            file,
-            memory: Default::default(),
-            tail: Default::default(),
-        }));
-        all.last().unwrap().clone()
-    });
-    let file = ring.file.as_ref()?;
-    let len: usize = buffers.iter().map(Bytes::len).sum();
-    let mut m = ring.memory.take();
-    m.clear();
-    m.reserve(len + 3 * 4096);
-    let (mut skip, mut at) = (0, offset);
-    if *MODE == 3 {
-        skip = m.as_ptr().align_offset(4096);
-        m.resize(skip, 0);
-        at = offset / 4096 * 4096;
-        let mut tail = ring.tail.borrow_mut();
-        if tail.0 != offset {
-            tail.1.resize((offset - at) as usize, 0);
-            fd.file().read_exact_at(&mut tail.1, at).unwrap();
-        }
-        m.extend_from_slice(&tail.1);
-    }
-    for b in buffers {
-        m.extend_from_slice(b);
-    }
-    if *MODE == 3 {
-        let n = m.len() - skip;
-        let mut tail = ring.tail.borrow_mut();
-        tail.0 = offset + len as u64;
-        tail.1.clear();
-        tail.1.extend_from_slice(&m[skip + n / 4096 * 4096..]);
-        m.resize(skip + n.next_multiple_of(4096), 0);
-    }
-    let end = m.len();
-    let (r, m) = file.write_all_at(m.slice(skip..end), at).await;
-    ring.memory.replace(m.into_inner());
-    Some(if r.is_ok() && *MODE == 1 {
-        file.sync_data().await
-    } else {
-        r
-    })
 }

@@ -1,7 +1,8 @@
 //! Files. Every call goes to other threads (the disk lane), so no shard ever waits in the kernel for a disk.
 //!
 //! Reads and writes take the lane: one storage thread on io_uring, or a few threads with pread and pwrite where io_uring is
-//! refused. Syncs, with the write before them, have threads of their own. Short reads of what is in the page cache are answered at once. Everything else (open, rename, allocate, list) has threads of its own, so that none of it delays a group commit.
+//! refused. A shard submits [`File::write_through_at`] to io_uring itself; other syncs have threads of their own.
+//! Short reads of what is in the page cache are answered at once. Everything else (open, rename, allocate, list) has threads of its own, so that none of it delays a group commit.
 //! In the simulator the same calls work on a `sim::SimDisk`.
 //!
 //! - Calls that are under way at the same time have no order; await one before you begin the next if the order matters.
@@ -29,6 +30,7 @@ mod stats;
 mod sync;
 mod transfer;
 mod uring;
+mod write_through;
 
 use std::io;
 use std::path::Path;

@@ -1,6 +1,6 @@
 //! The threads that write and sync.
 //!
-//! io_uring cannot sync a buffered file without a worker thread of the kernel, so a sync on it wakes the storage thread, the worker, and
+//! io_uring cannot sync a buffered file without a worker thread of the kernel, so a sync on the lane's ring wakes the storage thread, the worker, and
 //! the storage thread again. A thread that makes the two calls itself is woken once.
 
 use std::io;

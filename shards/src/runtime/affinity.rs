@@ -59,8 +59,12 @@ pub(crate) fn served_shards() -> usize {
 /// Moves the calling thread off the CPUs that shards are bound to, if there are others. A thread inherits the
 /// binding of the one that made it, so side threads have to undo a shard's.
 pub(crate) fn leave_shard_cpus() {
-    let beside = BESIDE.get();
-    bind(beside.map_or(allowed_cpus(), |beside| &beside.cpus));
+    bind(beside_cpus());
+}
+
+/// Returns the CPUs for threads that are not shards.
+pub(crate) fn beside_cpus() -> &'static [usize] {
+    BESIDE.get().map_or(allowed_cpus(), |beside| &beside.cpus)
 }
 
 /// What a thread of the side runtime does first: leaves the shards' CPUs, or, where there are no others, gives way to the shards.
@@ -97,15 +101,19 @@ pub(crate) fn spawn_beside(
 /// Binds the calling thread to these CPUs. Returns whether the system let us.
 #[allow(unsafe_code, reason = "CPU sets have no safe interface in std")]
 pub(crate) fn bind(cpus: &[usize]) -> bool {
-    // SAFETY: cpu_set_t is a plain bit set for which all zeroes is the valid empty set; CPU_SET
-    // checks its index against the set's size; sched_setaffinity reads the set for the length
-    // that we give, which is its size, and pid 0 is the calling thread.
+    // SAFETY: sched_setaffinity reads the set for the length that we give, which is its size, and pid 0 is the calling thread.
+    unsafe { libc::sched_setaffinity(0, size_of::<libc::cpu_set_t>(), &cpu_set(cpus)) == 0 }
+}
+
+#[allow(unsafe_code, reason = "CPU sets have no safe interface in std")]
+pub(crate) fn cpu_set(cpus: &[usize]) -> libc::cpu_set_t {
+    // SAFETY: cpu_set_t is a plain bit set for which all zeroes is the valid empty set; CPU_SET checks its index against the set's size.
     unsafe {
         let mut set: libc::cpu_set_t = std::mem::zeroed();
         for &cpu in cpus.iter().filter(|&&cpu| cpu < libc::CPU_SETSIZE as usize) {
             libc::CPU_SET(cpu, &mut set);
         }
-        libc::sched_setaffinity(0, size_of::<libc::cpu_set_t>(), &set) == 0
+        set
     }
 }
 

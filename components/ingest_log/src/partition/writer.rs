@@ -1,4 +1,4 @@
-//! Group commit: one write with fdatasync in flight; what arrives meanwhile forms the next group.
+//! Group commit: one synced write in flight; what arrives meanwhile forms the next group.
 //!
 //! A write or sync that fails says nothing about what reached the disk, and a later sync that
 //! succeeds does not either. So nothing of that group is acknowledged, its segment is sealed at
@@ -129,7 +129,8 @@ impl Partition {
         let busy = &self.metrics.busy;
         let parts = busy.polls(encode(&group, self.key(base))).await;
         let begun = Instant::now();
-        let written = file.write_and_sync_at(group.start, parts);
+        // The segment was synced when it was prepared or recovered, and gets no other writes.
+        let written = file.write_through_at(group.start, parts);
         match busy.polls(written).await {
             Ok(()) => {
                 self.metrics

@@ -1,0 +1,217 @@
+//! Durable writes that a shard submits to io_uring itself: one `writev` with `RWF_DSYNC`, which a worker of the kernel executes.
+//!
+//! The driver's ring cannot take such an entry, so each write in flight has a small ring, whose eventfd the driver reads.
+
+use std::cell::{Cell, RefCell};
+use std::io;
+use std::mem::ManuallyDrop;
+use std::os::fd::AsRawFd;
+use std::time::Duration;
+
+use io_uring::{IoUring, opcode, squeue, types};
+
+use super::bell::eventfd;
+use super::stats::Stats;
+use super::transfer::Write;
+use crate::context::{self, DriverKind};
+use crate::limits::DISK_RINGS_PER_SHARD;
+use crate::mailbox::oneshot;
+use crate::runtime::affinity::{beside_cpus, cpu_set};
+use crate::{Class, spawn};
+
+/// The rings of a shard.
+struct Rings {
+    idle: RefCell<Vec<Ring>>,
+    /// Jumps to the limit if a ring cannot be created.
+    created: Cell<usize>,
+    stats: Stats,
+}
+
+struct Ring {
+    uring: IoUring,
+    completions: monoio::fs::File,
+}
+
+/// Executes a write and sends its result. Returns the write instead if another way has to finish it.
+pub(super) async fn execute(write: Write) -> Option<Write> {
+    let Some(shard) = context::try_current().filter(|shard| shard.driver == DriverKind::Uring)
+    else {
+        return Some(write);
+    };
+    let rings = shard.local(|| Rings {
+        idle: RefCell::default(),
+        created: Cell::new(0),
+        stats: Stats::new(),
+    });
+    let Some(mut ring) = rings.take() else {
+        return Some(write);
+    };
+    let (reply, unfinished) = oneshot();
+    // The task goes on if the caller gives up.
+    spawn(Class::Ingest, async move {
+        // If the shard ends first, the kernel may still read these, so they are never freed.
+        let mut request = ManuallyDrop::new((write, Vec::new()));
+        let outcome = ring.write(&mut request).await;
+        let (write, _) = ManuallyDrop::into_inner(request);
+        let Some(outcome) = outcome else {
+            tracing::warn!("io_uring did not execute a write; retrying it on a thread");
+            let _ = reply.send(write);
+            return;
+        };
+        rings.idle.borrow_mut().push(ring);
+        rings
+            .stats
+            .write_sync
+            .record_duration(write.since.elapsed());
+        write.finish(outcome);
+    })
+    .detach();
+    unfinished.await.ok()
+}
+
+impl Rings {
+    fn take(&self) -> Option<Ring> {
+        let idle = self.idle.borrow_mut().pop();
+        if idle.is_some() || self.created.get() == DISK_RINGS_PER_SHARD {
+            return idle;
+        }
+        self.created.update(|count| count + 1);
+        let ring = Ring::new().inspect_err(|error| {
+            self.created.set(DISK_RINGS_PER_SHARD);
+            tracing::info!(%error, "failed to set up io_uring for log appends; falling back to threads");
+        });
+        ring.ok()
+    }
+}
+
+impl Ring {
+    fn new() -> io::Result<Self> {
+        let (uring, event) = (IoUring::new(1)?, eventfd()?);
+        uring.submitter().register_eventfd(event.as_raw_fd())?;
+        // This needs Linux 5.14. So workers are threads of the process (5.12), and none writes after its lock on the log is gone.
+        uring
+            .submitter()
+            .register_iowq_aff(&cpu_set(beside_cpus()))?;
+        Ok(Self {
+            uring,
+            completions: monoio::fs::File::from_std(event)?,
+        })
+    }
+
+    /// None: the kernel has not started the rest of the write, and this ring must not be used again.
+    #[allow(
+        unsafe_code,
+        reason = "the ring trusts its caller with the entry's pointers"
+    )]
+    async fn write(
+        &mut self,
+        request: &mut ManuallyDrop<(Write, Vec<libc::iovec>)>,
+    ) -> Option<io::Result<()>> {
+        let (write, slices) = &mut **request;
+        while !write.is_written() {
+            write.slices(slices);
+            let entry = opcode::Writev::new(
+                types::Fd(write.file.raw()),
+                slices.as_ptr(),
+                slices.len() as u32,
+            )
+            .offset(write.position())
+            .rw_flags(libc::RWF_DSYNC)
+            .build()
+            // A file system that takes buffered writes inline, as XFS does, could otherwise sync on the shard.
+            .flags(squeue::Flags::ASYNC);
+            // SAFETY: the descriptor, the slices and their bytes belong to `request`, on the heap. It is changed or freed only after
+            // the completion, or after a failed submission, whose entry is dropped with the ring. Dropping this future frees nothing.
+            unsafe { self.uring.submission().push(&entry) }.ok()?;
+            self.uring
+                .submit()
+                .ok()
+                .filter(|submitted| *submitted == 1)?;
+            match self.completion().await {
+                0 => return Some(Err(io::ErrorKind::WriteZero.into())),
+                written @ 1.. => write.advance(written as usize),
+                // Such as when no worker could be started.
+                error
+                    if matches!(
+                        -error,
+                        libc::ECANCELED | libc::EAGAIN | libc::EINTR | libc::EOPNOTSUPP
+                    ) =>
+                {
+                    return None;
+                }
+                error => return Some(Err(io::Error::from_raw_os_error(-error))),
+            }
+        }
+        Some(Ok(()))
+    }
+
+    async fn completion(&mut self) -> i32 {
+        loop {
+            let (read, _) = self
+                .completions
+                .read_at(Vec::with_capacity(size_of::<u64>()), 0)
+                .await;
+            if let Some(entry) = self.uring.completion().next() {
+                return entry.result();
+            }
+            if read.is_err() {
+                crate::time::sleep(Duration::from_millis(1)).await;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use futures_util::FutureExt as _;
+    use futures_util::future::join_all;
+
+    use super::*;
+    use crate::disk::{OpenOptions, open};
+    use crate::limits::DISK_WRITE_BUFFERS;
+
+    #[test]
+    fn rings_are_reused_after_failed_and_abandoned_writes_and_threads_take_the_excess() {
+        crate::testing::on_shard(|| async {
+            let shard = context::try_current().unwrap();
+            if shard.driver != DriverKind::Uring || Ring::new().is_err() {
+                return vivace_testkit::skip(format_args!("io_uring is not available"));
+            }
+            let idle = || shard.local::<Rings>(|| unreachable!()).idle.borrow().len();
+            let temporary = tempfile::NamedTempFile::new().unwrap();
+            let options = |write| OpenOptions {
+                read: true,
+                write,
+                create: false,
+                create_new: false,
+                truncate: false,
+            };
+            // More buffers than one entry takes.
+            let len = DISK_WRITE_BUFFERS + 3;
+            let buffers = |number: usize| vec![Bytes::from(vec![number as u8]); len];
+
+            let read_only = open(temporary.path(), options(false)).await.unwrap();
+            let error = read_only.write_through_at(0, buffers(0)).await.unwrap_err();
+            assert_eq!((error.raw_os_error(), idle()), (Some(libc::EBADF), 1));
+
+            let file = open(temporary.path(), options(true)).await.unwrap();
+            let write =
+                |number: usize| file.write_through_at((number * len) as u64, buffers(number));
+            assert!(write(1).now_or_never().is_none());
+            while idle() == 0 {
+                crate::yield_now().await;
+            }
+            let count = 3 * DISK_RINGS_PER_SHARD;
+            assert!(
+                join_all((2..count).map(write))
+                    .await
+                    .iter()
+                    .all(Result::is_ok)
+            );
+            assert_eq!(idle(), DISK_RINGS_PER_SHARD);
+            let expected = Vec::from_iter((0..count).flat_map(buffers).flatten());
+            assert!(file.read_at(0, count * len).await.unwrap() == expected);
+        });
+    }
+}
