@@ -88,7 +88,17 @@ impl<'a> Meter<'a> {
             let before = std::mem::replace(seen, cpu_time(member.pid)?);
             used.push(seen.saturating_sub(before));
         }
-        let has_work = has_work || used.iter().any(|used| *used > IDLE_CPU);
+        // A process that generates metrics collects its series for as long as it runs.
+        let has_work = has_work
+            || self
+                .deployment
+                .members
+                .iter()
+                .zip(&used)
+                .any(|(member, used)| {
+                    [SINGLE, BUILDER, SCHEDULER, WORKER].contains(&member.target)
+                        && *used > IDLE_CPU
+                });
         if has_work {
             for (counted, used) in self.counted.iter_mut().zip(used) {
                 *counted += used;
