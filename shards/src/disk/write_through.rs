@@ -176,7 +176,8 @@ mod tests {
         crate::testing::on_shard(|| async {
             let shard = context::try_current().unwrap();
             if shard.driver != DriverKind::Uring || Ring::new().is_err() {
-                return vivace_testkit::skip(format_args!("io_uring is not available"));
+                vivace_testkit::skip(format_args!("io_uring is not available"));
+                return Ok(());
             }
             let idle = || shard.local::<Rings>(|| unreachable!()).idle.borrow().len();
             let temporary = tempfile::NamedTempFile::new().unwrap();
@@ -212,6 +213,7 @@ mod tests {
             assert_eq!(idle(), DISK_RINGS_PER_SHARD);
             let expected = Vec::from_iter((0..count).flat_map(buffers).flatten());
             assert!(file.read_at(0, count * len).await.unwrap() == expected);
+            Ok(())
         });
     }
 }
