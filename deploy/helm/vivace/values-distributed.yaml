@@ -14,8 +14,8 @@ sampler:
 distributor:
   replicas: 5
 
-# Three partitions, each with a block builder, and a live store in zones A and B. Each carries up to 125,000 spans/s, with the
-# memory and disk that `vivace plan --values` writes.
+# Three partitions, each with a block builder, and a live store in zones A and B. `vivace plan --values` writes the number,
+# memory and disk for your load.
 liveStore:
   replicas: 3
   zoneAwareReplication:

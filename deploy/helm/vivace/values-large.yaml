@@ -1,5 +1,4 @@
-# A cluster for 1,000,000 spans/s, kept for 14d, from `vivace plan`.
-# --span-bytes 563 --spans-per-request 500 --spans-per-trace 20 --keep 100% --queries-per-second 0.1 --query-range 1h --headroom 50% --tenants 1 --kafka-retention 1d
+# A cluster for 1,000,000 small spans/s (280 bytes of OTLP) of one tenant, on recent CPUs. For other loads, use `vivace plan --values`.
 # Pass it to Helm with -f, after values-distributed.yaml and values-pinned.yaml.
 mode: distributed
 gateway:

@@ -2,42 +2,40 @@
 
 pub const MIB: f64 = 1024.0 * 1024.0;
 
-/// The span of the ingest benchmarks, of 15 attributes: its bytes as OTLP protobuf, as `vivace-load` reports them. A smaller span is
-/// not taken to cost less CPU.
-pub const OTLP_BYTES: f64 = 563.0;
-/// The same of the span of "Steady state".
-pub const STEADY_OTLP_BYTES: f64 = 280.0;
-/// These two spans, the smaller one first, in the ingest log or in Kafka before compression, and in the bucket if values rarely repeat.
-pub const LOG_BYTES: [f64; 2] = [181.0, 310.0];
-pub const BUCKET_BYTES: [f64; 2] = [54.0, 85.8];
-/// A projection adds at most this part to those bytes.
-pub const PROJECTION_SHARE: f64 = 0.3;
+/// "Steady state": the bytes of its span as OTLP protobuf. Costs are scaled from this size, but a smaller span is not taken to cost
+/// less CPU.
+pub const OTLP_BYTES: f64 = 408.0;
+/// That span in the ingest log of one process, which is a little more than in Kafka before compression; and in the bucket.
+pub const LOG_BYTES: f64 = 261.0;
+pub const BUCKET_BYTES: f64 = 64.5;
+/// The default of `--span-bytes`: the span that `vivace-load` sends.
+pub const LOAD_SPAN_BYTES: f64 = 563.0;
 
 /// "Steady state": one process, and the part of that which is compaction.
-pub const SINGLE_CPU: f64 = 11.4;
-pub const COMPACTION_CPU: f64 = 4.83;
+pub const SINGLE_CPU: f64 = 18.0;
+pub const COMPACTION_CPU: f64 = 7.0;
 
 /// "Everyday load": one process, by the spans of a request, with the slower protocol where both were run.
-pub const REQUEST_CPU: [(f64, f64); 3] = [(500.0, 7.6), (100.0, 12.5), (10.0, 52.5)];
+pub const REQUEST_CPU: [(f64, f64); 3] = [(500.0, 10.3), (100.0, 17.4), (10.0, 73.3)];
 
-/// "Steady state": a cluster whose partition is full. That of live stores is for one zone, and the builder writes final blocks.
-pub const DISTRIBUTOR_CPU: f64 = 1.6;
-pub const LIVE_STORE_CPU: f64 = 1.3;
-pub const BLOCK_BUILDER_CPU: f64 = 5.0;
-pub const GENERATOR_CPU: f64 = 1.1;
+/// "Steady state": a cluster of one partition. That of live stores is for one zone, and the builder writes final blocks.
+pub const DISTRIBUTOR_CPU: f64 = 3.78;
+pub const LIVE_STORE_CPU: f64 = 3.05;
+pub const BLOCK_BUILDER_CPU: f64 = 9.39;
+pub const GENERATOR_CPU: f64 = 3.3;
 /// There: how long the slowest serial stage of a partition is busy, which is the builder's.
-pub const SERIAL_CPU: f64 = 4.0;
+pub const SERIAL_CPU: f64 = 8.53;
 
 /// "Steady state", with a policy that keeps every trace, and with span metrics.
-pub const SAMPLER_CPU: f64 = 8.5;
-pub const SAMPLER_GATEWAY_CPU: f64 = 3.5;
+pub const SAMPLER_CPU: f64 = 21.8;
+pub const SAMPLER_GATEWAY_CPU: f64 = 7.23;
 
-/// "Steady state" at 30,000 spans/s. It is less at higher rates of a distributor and partition, whose batches are larger.
-pub const KAFKA_CPU: f64 = 2.5;
+/// "Steady state", with a cold broker. It is less at higher rates of a distributor and partition, whose batches are larger.
+pub const KAFKA_CPU: f64 = 2.99;
 
 /// "Scale": the mean cost of a cold query for each span in its range, from projections and from a scan.
-const PROJECTED_QUERY_CPU: f64 = 0.012;
-const SCANNED_QUERY_CPU: f64 = 0.13;
+const PROJECTED_QUERY_CPU: f64 = 0.00924;
+const SCANNED_QUERY_CPU: f64 = 0.151;
 /// One in so many spans is assumed to be scanned: recent ones, and those of queries over whole traces.
 pub const SCANNED_ONE_IN: f64 = 5.0;
 pub const QUERY_CPU: f64 =
@@ -92,15 +90,19 @@ mod tests {
     #[test]
     fn the_figures_are_those_of_the_last_benchmarks() {
         let results = include_str!("../../../../bench/RESULTS.md");
-        let (process, full) = ("steady-process-50000", "steady-cluster-125000");
+        let (process, full) = ("steady-process-50000", "steady-cluster-50000-generator");
         let of = |component: &str| format!("{component}: component's CPU, us/span");
         let row = str::to_owned;
         for (column, row, figure) in [
-            (full, row("OTLP, B/span"), STEADY_OTLP_BYTES),
-            (full, row("log, B/span"), LOG_BYTES[0]),
-            (full, row("bucket, B/span"), BUCKET_BYTES[0]),
-            ("blocks", row("log written, B/span"), LOG_BYTES[1]),
-            ("storage", row("all objects, B/span"), BUCKET_BYTES[1]),
+            (process, row("OTLP, B/span"), OTLP_BYTES),
+            (process, row("log, B/span"), LOG_BYTES),
+            (process, row("bucket, B/span"), BUCKET_BYTES),
+            ("scale", row("cold CPU, ns/span"), PROJECTED_QUERY_CPU * 1e3),
+            (
+                "scale",
+                row("CPU without sidecars, ns/span"),
+                SCANNED_QUERY_CPU * 1e3,
+            ),
             (process, row("CPU, us/span"), SINGLE_CPU),
             (
                 process,
@@ -131,17 +133,13 @@ mod tests {
                 row("build: partitions' busy time, us/span"),
                 SERIAL_CPU,
             ),
-            ("steady-cluster-60000", of("sampler"), SAMPLER_CPU),
+            ("steady-cluster-20000-sampling", of("sampler"), SAMPLER_CPU),
             (
-                "steady-cluster-60000",
+                "steady-cluster-20000-sampling",
                 of("sampler-gateway"),
                 SAMPLER_GATEWAY_CPU,
             ),
-            (
-                "steady-cluster-30000",
-                row("Kafka's CPU, us/span"),
-                KAFKA_CPU,
-            ),
+            (full, row("Kafka's CPU, us/span"), KAFKA_CPU),
         ] {
             let cells = |line: &'static str| line.split('|').map(str::trim).skip(1);
             let mut lines = results.lines();
@@ -152,8 +150,7 @@ mod tests {
             let line = lines.find(|line| cells(line).next() == Some(&row));
             let cell = at.zip(line).and_then(|(at, line)| cells(line).nth(at + 1));
             let measured = cell.and_then(|cell| cell.split(' ').next()?.parse::<f64>().ok());
-            // Runs differ by up to 30 %.
-            let is_near = measured.is_some_and(|measured| (measured / figure - 1.0).abs() <= 0.3);
+            let is_near = measured.is_some_and(|measured| (measured / figure - 1.0).abs() <= 0.01);
             assert!(
                 is_near,
                 "{column}, {row}: {measured:?} in bench/RESULTS.md, {figure} in laws.rs"

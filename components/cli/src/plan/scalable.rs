@@ -3,7 +3,7 @@
 use crate::plan::cluster;
 use crate::plan::deployment::{Component, GIB, Kafka, whole};
 use crate::plan::laws::{
-    BLOCK_BUILDER_CPU, GENERATOR_CPU, LIVE_STORE_CPU, PARTITION_RATE, QUERY_SHARE, SAMPLER_CPU,
+    BLOCK_BUILDER_CPU, GENERATOR_CPU, LIVE_STORE_CPU, LOAD_SPAN_BYTES, QUERY_SHARE, SAMPLER_CPU,
     SAMPLING_SHARE, SERIAL_SHARE,
 };
 use crate::plan::quantity::grouped;
@@ -11,6 +11,8 @@ use crate::plan::workload::Workload;
 
 pub const TARGET: &str = "scalable-single-binary";
 const PROCESSES: u64 = 3;
+/// Stored spans per second above which there is no plan. Fast CPUs carry this on one partition; for slower ones the plan warns.
+const MAX_RATE: f64 = 125_000.0;
 /// The live store has a shard of its own.
 const LEAST_CPUS: u64 = 2;
 /// How long a process of this target keeps a span, and the time between its polls of the bucket.
@@ -23,12 +25,13 @@ const SPANS_SHARE: f64 = 1.0 / 2.0;
 /// Each is sized to build, compact and generate alone, and for half of the requests: one of the others may be down.
 pub fn plan(load: &Workload) -> Result<(Component, Kafka), String> {
     let partitions = cluster::partitions(load);
-    if partitions > 1 {
+    let most = MAX_RATE
+        / (load.span_bytes / LOAD_SPAN_BYTES).max(1.0)
+        / load.with_headroom(SERIAL_SHARE).max(1.0);
+    if whole(load.stored() / most) > 1 {
         return Err(format!(
             "this needs {partitions} partitions, and three processes have one, for up to {} stored spans/s; use --mode distributed, or sample with --keep",
-            grouped(
-                (PARTITION_RATE / load.size() / load.with_headroom(SERIAL_SHARE).max(1.0)).floor()
-            )
+            grouped(most.floor())
         ));
     }
     let requests = cluster::receiving_cpus(load) + load.query_cpus(load.query_seconds());

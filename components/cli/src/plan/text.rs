@@ -1,6 +1,6 @@
 //! The plan for a person: a table, then all that it rests on.
 
-use crate::plan::cluster::{KAFKA_REPLICAS, writes_once};
+use crate::plan::cluster::{KAFKA_REPLICAS, partitions, writes_once};
 use crate::plan::deployment::{Component, Plan};
 use crate::plan::laws::{COMPACTION_CPU, OTLP_BYTES, QUERY_CPU, SCANNED_ONE_IN};
 use crate::plan::quantity::{bytes, grouped, percent, time};
@@ -39,6 +39,9 @@ pub fn print(load: &Workload, plan: &Plan) -> String {
         lines.push(
             "Each has the costs of a cluster's components, and can do all the work that any one of them may get.".to_owned(),
         );
+        if let count @ 2.. = partitions(load) {
+            lines.push(format!("Warning: on the benchmarks' CPUs this load needs {count} partitions, and three processes have one. Use faster CPUs, or --mode distributed."));
+        }
     }
     if plan.kafka.is_some() {
         lines.push(
@@ -46,7 +49,7 @@ pub fn print(load: &Workload, plan: &Plan) -> String {
                 .to_owned(),
         );
     }
-    lines.push("This is extrapolated from benchmarks on a machine with 2 CPUs. Check it on your hardware with vivace-load.\n".to_owned());
+    lines.push("This is extrapolated from benchmarks on a machine with 2 CPUs. They are those of a 2.0 GHz Xeon; recent CPUs need about half the time.\nCheck it on your hardware with vivace-load.\n".to_owned());
     lines.join("\n")
 }
 

@@ -56,9 +56,14 @@ pub fn print(load: &Workload, plan: &Plan) -> String {
         };
     }
     let (bytes, traces) = (plan.rate_limit_bytes, plan.max_traces_per_user);
-    text + &format!(
-        "overrides:\n  defaults:\n    ingestion:\n      rate_limit_bytes: {bytes}\n      burst_size_bytes: {bytes}\n      max_traces_per_user: {traces}\n"
-    )
+    text += &format!(
+        "overrides:\n  defaults:\n    ingestion:\n      rate_limit_bytes: {bytes}\n      burst_size_bytes: {bytes}\n"
+    );
+    // Without this key, a single process applies backpressure instead of discarding spans.
+    if plan.kafka.is_some() {
+        text += &format!("      max_traces_per_user: {traces}\n");
+    }
+    text
 }
 
 fn component(one: &Component, partitions: u64) -> String {

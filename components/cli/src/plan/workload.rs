@@ -6,8 +6,8 @@ use clap::{Args, ValueEnum};
 use vivace_config::Config;
 
 use crate::plan::laws::{
-    BUCKET_BYTES, COMPACTION_CPU, KEPT_TRACE_BYTES, LISTED_SECONDS, LISTED_TRACE_BYTES, LOG_BYTES,
-    OTLP_BYTES, PROJECTION_SHARE, QUERY_CPU, RECENT_TRACE_BYTES, REQUEST_CPU, STEADY_OTLP_BYTES,
+    BUCKET_BYTES, COMPACTION_CPU, KEPT_TRACE_BYTES, LISTED_SECONDS, LISTED_TRACE_BYTES,
+    LOAD_SPAN_BYTES, LOG_BYTES, OTLP_BYTES, QUERY_CPU, RECENT_TRACE_BYTES, REQUEST_CPU,
 };
 use crate::plan::quantity;
 
@@ -42,7 +42,7 @@ pub struct Workload {
     #[arg(long, value_enum, default_value = "auto")]
     pub mode: Mode,
     /// Bytes of a span as uncompressed OTLP protobuf. Costs per span are scaled with it.
-    #[arg(long, value_name = "N", default_value_t = OTLP_BYTES, value_parser = quantity::count)]
+    #[arg(long, value_name = "N", default_value_t = LOAD_SPAN_BYTES, value_parser = quantity::count)]
     pub span_bytes: f64,
     /// Spans in an export request. Small requests cost more CPU.
     #[arg(long, value_name = "N", default_value = "500", value_parser = quantity::count)]
@@ -106,13 +106,9 @@ impl Workload {
         (self.span_bytes / OTLP_BYTES).max(1.0)
     }
 
-    /// The bytes of a span, from those of the two measured ones: linear between them, and in proportion beyond.
-    pub fn scaled(&self, [small, large]: [f64; 2]) -> f64 {
-        match (self.span_bytes - STEADY_OTLP_BYTES) / (OTLP_BYTES - STEADY_OTLP_BYTES) {
-            ..0.0 => small * self.span_bytes / STEADY_OTLP_BYTES,
-            1.0.. => large * self.span_bytes / OTLP_BYTES,
-            along => small + along * (large - small),
-        }
+    /// Returns the stored bytes of a span, from those of the measured one.
+    fn scaled(&self, measured: f64) -> f64 {
+        measured * self.span_bytes / OTLP_BYTES
     }
 
     /// For a cost in microseconds for each span.
@@ -161,7 +157,7 @@ impl Workload {
     }
 
     pub fn bucket_span_bytes(&self) -> f64 {
-        self.scaled(BUCKET_BYTES) * (1.0 + PROJECTION_SHARE)
+        self.scaled(BUCKET_BYTES)
     }
 
     /// Disk and memory of sampling, with its default settings.

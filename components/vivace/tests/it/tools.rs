@@ -87,7 +87,7 @@ fn the_load_generator_writes_reads_and_queries_over_tls() -> Result {
             "{}",
             report.text()
         );
-        // The size of a span that `vivace plan` scales from.
+        // The size of a span that `vivace plan` assumes.
         assert!((report.bytes_per_span / 563.0 - 1.0).abs() < 0.05);
         let empty: Vec<_> = report.queries_after.iter().map(|one| one.empty).collect();
         assert_eq!(empty[..4], [0, 0, 1, 0], "{}", report.text());

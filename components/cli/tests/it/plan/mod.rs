@@ -27,7 +27,7 @@ fn cpus(plan: &Value, target: &str) -> u64 {
 }
 
 #[test]
-fn a_million_spans_are_sized_as_in_the_manual() {
+fn a_million_spans_are_sized_by_the_measured_costs() {
     let plan = plan("--spans-per-second 1M --retention 2w --headroom 0");
     let kafka = &plan["kafka"];
     assert_eq!(
@@ -36,33 +36,33 @@ fn a_million_spans_are_sized_as_in_the_manual() {
             &kafka["bytes_per_second"],
             &kafka["cpus"]
         ],
-        [8, 310_000_000, 3]
+        [24, 360_154_412, 5]
     );
     assert_eq!(
         plan["bucket_bytes"].as_u64().unwrap() / 1_000_000_000_000,
-        134
+        107
     );
     let live =
         ["replicas", "cpus", "memory_gib", "disk_gib"].map(|key| of(&plan, "live-store", key));
-    assert_eq!(live, [16, 1, 7, 55]);
+    assert_eq!(live, [48, 1, 3, 21]);
     assert_eq!(
         (cpus(&plan, "distributor"), cpus(&plan, "compactor")),
-        (2, 1)
+        (6, 1)
     );
     let builder = ["replicas", "cpus", "memory_gib"].map(|key| of(&plan, "block-builder", key));
-    assert_eq!(builder, [8, 2, 6]);
+    assert_eq!(builder, [24, 2, 3]);
     assert_eq!(cpus(&plan, "sampler"), 0);
 }
 
 #[test]
-fn a_million_spans_need_few_processes_and_small_tenants_need_compactors() {
-    for (tenants, builder_gib, compacting) in [(1, 9, 1), (50, 2, 8)] {
+fn a_large_tenant_needs_larger_builders_and_small_tenants_need_compactors() {
+    for (tenants, builder_gib, compacting) in [(1, 4, 1), (50, 2, 15)] {
         let plan = plan(&format!("--spans-per-second 1M --tenants {tenants}"));
         let components = plan["components"].as_array().unwrap().iter();
         let processes: u64 = components
             .map(|one| one["replicas"].as_u64().unwrap())
             .sum();
-        assert_eq!((processes, &plan["kafka"]["partitions"]), (37, &8.into()));
+        assert_eq!((processes, &plan["kafka"]["partitions"]), (85, &24.into()));
         assert_eq!(of(&plan, "block-builder", "memory_gib"), builder_gib);
         assert_eq!(cpus(&plan, "compactor"), compacting);
     }
@@ -83,7 +83,7 @@ fn every_process_fits_on_the_given_machines_and_they_hold_all() {
             }
             assert!(all <= machines * most, "{size}: {machines}");
         }
-        assert!(cpus < 48 || machines == 2, "{machines}");
+        assert!(cpus < 48 || machines == 6, "{machines}");
     }
     let three = plan("--spans-per-second 20k --mode scalable --machine-cpus 7500m");
     assert_eq!(three["machines"], 3);
@@ -91,18 +91,22 @@ fn every_process_fits_on_the_given_machines_and_they_hold_all() {
 
 #[test]
 fn one_process_costs_what_was_measured_for_its_requests() {
-    for (spans, expected) in [(2000, 12), (500, 12), (100, 17), (10, 57)] {
+    for (spans, expected) in [(2000, 25), (500, 25), (100, 32), (10, 88)] {
         let line = "--spans-per-second 1e6 --mode single --headroom 0 --queries-per-second 0";
         let plan = plan(&format!("{line} --spans-per-request {spans}"));
         assert_eq!(cpus(&plan, "all"), expected, "{spans}");
     }
+    let measured = plan(
+        "--spans-per-second 1M --mode single --headroom 0 --queries-per-second 0 --span-bytes 408",
+    );
+    assert_eq!(cpus(&measured, "all"), 18);
     let local = plan("--spans-per-second 50k");
     let remote = plan("--spans-per-second 50k --object-store");
     assert!(local["kafka"].is_null());
     assert!(of(&local, "all", "disk_gib") << 30 > local["bucket_bytes"].as_u64().unwrap());
     assert_eq!(
         (of(&remote, "all", "disk_gib"), &remote["ingest_log_gib"]),
-        (79, &52.into())
+        (93, &61.into())
     );
 }
 
@@ -119,7 +123,9 @@ fn three_processes_take_twenty_thousand_spans_in_two_gib_each() {
     let part = "mode: scalable-single-binary\ntempo:\n  resources:\n    requests: {cpu: 2, memory: 2Gi}\n    limits: {cpu: 2, memory: 2Gi}\npersistence:\n  size: 10Gi\noverrides:";
     assert!(values.contains(part), "{values}");
 
-    assert_eq!(size(&plan(&format!("{line} 125k"))), [3, 4, 6]);
+    assert_eq!(size(&plan(&format!("{line} 125k"))), [3, 9, 6]);
+    let warns = |rate| run(&format!("{line} {rate}")).1.contains("Warning");
+    assert!(warns("125k") && !warns("20k"));
 
     // What is stored has to fit into one partition.
     let (code, text) = run(&format!("{line} 200k"));
@@ -135,7 +141,7 @@ fn sampling_shrinks_what_is_stored_and_not_what_is_received() {
         plan("--spans-per-second 1M --keep 10%"),
     );
     assert!(cpus(&tenth, "sampler-gateway") >= cpus(&all, "distributor"));
-    assert_eq!(tenth["kafka"]["partitions"], 1);
+    assert_eq!(tenth["kafka"]["partitions"], 3);
     assert_eq!(tenth["rate_limit_bytes"], all["rate_limit_bytes"]);
     let partitions = tenth["kafka"]["adaptive_partitions"].as_u64().unwrap();
     assert!(partitions >= 8 && partitions.is_multiple_of(cpus(&tenth, "sampler")));
@@ -182,17 +188,15 @@ fn values_are_written() {
 }
 
 #[test]
-fn the_chart_has_the_values_for_a_million_spans() {
-    let file = include_str!("../../../../../deploy/helm/vivace/values-large.yaml");
-    assert_eq!(run("--spans-per-second 1M --values -").1, file);
-}
-
-#[test]
 fn values_name_their_mode_and_only_a_retention_that_was_given() {
     for (rate, mode) in [("5k", "monolithic"), ("1M", "distributed")] {
         let values = run(&format!("--spans-per-second {rate} --values -")).1;
         assert!(values.contains(&format!("\nmode: {mode}\n")), "{values}");
         assert!(!values.contains("  retention:"), "{values}");
+        assert_eq!(
+            values.contains("max_traces_per_user"),
+            mode == "distributed"
+        );
         assert_eq!(values.contains("\ntempo:\n"), mode == "monolithic");
     }
 }
