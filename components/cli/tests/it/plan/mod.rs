@@ -177,7 +177,7 @@ fn values_are_written() {
     assert_eq!(values, run(&format!("{line} -")).1);
     for part in [
         "retention: 720h\n",
-        "liveStore:\n  replicas: 8\n",
+        "liveStore:\n  replicas: 24\n",
         "blockBuilder:\n  resources:",
         "sampler:\n  enabled: false",
     ] {

@@ -131,12 +131,17 @@ fn an_entry_without_a_rate_limit_is_named_as_the_cause() -> Result {
 fn limits_of_tenants_change_while_the_server_runs() -> Result {
     let folder = tempfile::tempdir()?;
     let file = folder.path().join("overrides.yaml");
+    // A poll during a write in place could find the file empty, which is valid.
+    let replace = |text: &str| {
+        let next = file.with_extension("next");
+        std::fs::write(&next, text).and_then(|()| std::fs::rename(&next, &file))
+    };
     let limits = |bytes: u32| {
         format!(
             "overrides:\n  small:\n    ingestion: {{rate_limit_bytes: 1000000, burst_size_bytes: 1000000}}\n    global: {{max_bytes_per_trace: {bytes}}}\n"
         )
     };
-    std::fs::write(&file, limits(1_000_000))?;
+    replace(&limits(1_000_000))?;
     let server = with_tenants(&file, "")?;
     let tenant = ("X-Scope-OrgID", "small");
     let answer = server.post("/v1/traces", &export(5, 1, 60), &[tenant, PROTOBUF])?;
@@ -152,7 +157,7 @@ fn limits_of_tenants_change_while_the_server_runs() -> Result {
     };
     assert_eq!(v1_status()?, 200);
 
-    std::fs::write(&file, limits(3000))?;
+    replace(&limits(3000))?;
     eventually(LONG, || Ok(v1_status()? == 422))?;
     let text = server.get_with(&v1, &[tenant])?.text();
     assert!(
@@ -179,7 +184,7 @@ fn limits_of_tenants_change_while_the_server_runs() -> Result {
         answer.text()
     );
     // So are readers, also when what is there is all within the limit.
-    std::fs::write(&file, limits(1_000_000))?;
+    replace(&limits(1_000_000))?;
     eventually(LONG, || Ok(v1_status()? == 200))?;
     let cut = server.get_with(&v2, &[tenant])?.json()?;
     assert_eq!(cut["status"], "PARTIAL");
@@ -187,21 +192,21 @@ fn limits_of_tenants_change_while_the_server_runs() -> Result {
         cut["message"],
         "Trace exceeded max_bytes_per_trace when it was received, later spans of it were not stored"
     );
-    std::fs::write(&file, limits(3000))?;
+    replace(&limits(3000))?;
     eventually(LONG, || Ok(v1_status()? == 422))?;
 
     for broken in ["overrides: [", "overrides:\n  small: {globl: {}}\n"] {
-        std::fs::write(&file, broken)?;
+        replace(broken)?;
         eventually(LONG, || Ok(!is_healthy()?))?;
         assert_eq!(v1_status()?, 422, "the last good limits stay");
-        std::fs::write(&file, limits(3000))?;
+        replace(&limits(3000))?;
         eventually(LONG, is_healthy)?;
     }
     std::fs::remove_file(&file)?;
     eventually(LONG, || Ok(!is_healthy()?))?;
     assert_eq!(v1_status()?, 422);
     // Without the entry the defaults apply, which are larger.
-    std::fs::write(&file, "overrides: {}\n")?;
+    replace("overrides: {}\n")?;
     eventually(LONG, || Ok(v1_status()? == 200))?;
     let all = server.get("/status/overrides")?.text();
     assert!(!all.contains("small"), "{all}");
