@@ -54,8 +54,8 @@ impl<'a> Sizes<'a> {
         Self {
             view,
             strings: strings.collect(),
-            resources: vec![0; view.resource_count()],
-            scopes: vec![0; view.scope_count()],
+            resources: Vec::new(),
+            scopes: Vec::new(),
             pairs: Vec::new(),
         }
     }
@@ -175,6 +175,8 @@ impl<'a> Sizes<'a> {
     /// The OTLP size of a run of rows of one trace, with each of its resources and scopes counted once.
     pub fn of(&mut self, rows: Range<usize>) -> u64 {
         let mut total = 0;
+        self.resources.resize(self.view.resource_count(), 0);
+        self.scopes.resize(self.view.scope_count(), 0);
         let mut pairs = std::mem::take(&mut self.pairs);
         for row in rows {
             let row = self.view.span(row);
