@@ -96,15 +96,18 @@ impl Lane {
         options: OpenOptions,
     ) -> io::Result<RealFile> {
         let (path, meta) = (path.to_owned(), self.meta.clone());
+        let may_use_rings = options.write && self.name == IO_URING;
         let open = move || {
             let file = meta::open(&path, &options)?;
+            let uses_rings = may_use_rings && write_through::is_supported(&file);
             // In here, so that the file is closed as it should be if nobody waits for it any more.
-            Ok(Fd::new(file, meta))
+            Ok((Fd::new(file, meta), uses_rings))
         };
-        let fd = self.meta.run(open).await?;
+        let (fd, uses_rings) = self.meta.run(open).await?;
         Ok(RealFile {
             lane: Arc::clone(self),
             fd: Arc::new(fd),
+            uses_rings,
         })
     }
 
@@ -120,6 +123,8 @@ impl Lane {
 pub(super) struct RealFile {
     lane: Arc<Lane>,
     fd: Arc<Fd>,
+    /// Whether [`Self::write_through`] may use the shard's rings.
+    uses_rings: bool,
 }
 
 impl RealFile {
@@ -138,7 +143,7 @@ impl RealFile {
     }
 
     pub(super) async fn write_through(&self, offset: u64, buffers: Vec<Bytes>) -> io::Result<()> {
-        if self.lane.name != IO_URING {
+        if !self.uses_rings {
             return self.write(offset, buffers, true).await;
         }
         let (write, promise) = Write::new(Arc::clone(&self.fd), offset, buffers, true);

@@ -19,6 +19,9 @@ use crate::mailbox::oneshot;
 use crate::runtime::affinity::{beside_cpus, cpu_set};
 use crate::{Class, spawn};
 
+/// The `statfs` magic numbers of ext4, XFS, Btrfs, OverlayFS and tmpfs.
+const FILE_SYSTEMS: [u32; 5] = [0xef53, 0x5846_5342, 0x9123_683e, 0x794c_7630, 0x0102_1994];
+
 /// The rings of a shard.
 struct Rings {
     idle: RefCell<Vec<Ring>>,
@@ -30,6 +33,16 @@ struct Rings {
 struct Ring {
     uring: IoUring,
     completions: monoio::fs::File,
+}
+
+/// Whether the file system is known to sync a write with `RWF_DSYNC`. Others may accept the flag and ignore it. This can block.
+#[allow(unsafe_code, reason = "fstatfs has no wrapper in std")]
+pub(super) fn is_supported(file: &std::fs::File) -> bool {
+    // SAFETY: all-zero bytes are a valid value of this C structure of integers.
+    let mut stat: libc::statfs = unsafe { std::mem::zeroed() };
+    // SAFETY: the descriptor is open and `stat` is a writable statfs; both outlive the call.
+    let status = unsafe { libc::fstatfs(file.as_raw_fd(), &raw mut stat) };
+    status == 0 && FILE_SYSTEMS.contains(&(stat.f_type as u32))
 }
 
 /// Executes a write and sends its result. Returns the write instead if another way has to finish it.
@@ -53,10 +66,13 @@ pub(super) async fn execute(write: Write) -> Option<Write> {
         let mut request = ManuallyDrop::new((write, Vec::new()));
         let outcome = ring.write(&mut request).await;
         let (write, _) = ManuallyDrop::into_inner(request);
-        let Some(outcome) = outcome else {
-            tracing::warn!("io_uring did not execute a write; retrying it on a thread");
-            let _ = reply.send(write);
-            return;
+        let outcome = match outcome {
+            Ok(outcome) => outcome,
+            Err(error) => {
+                tracing::warn!(%error, "io_uring did not execute a write; retrying it on a thread");
+                let _ = reply.send(write);
+                return;
+            }
         };
         rings.idle.borrow_mut().push(ring);
         rings
@@ -98,7 +114,7 @@ impl Ring {
         })
     }
 
-    /// None: the kernel has not started the rest of the write, and this ring must not be used again.
+    /// After the outer error, the kernel has not started the rest of the write, and this ring must not be used again.
     #[allow(
         unsafe_code,
         reason = "the ring trusts its caller with the entry's pointers"
@@ -106,7 +122,7 @@ impl Ring {
     async fn write(
         &mut self,
         request: &mut ManuallyDrop<(Write, Vec<libc::iovec>)>,
-    ) -> Option<io::Result<()>> {
+    ) -> io::Result<io::Result<()>> {
         let (write, slices) = &mut **request;
         while !write.is_written() {
             write.slices(slices);
@@ -122,13 +138,12 @@ impl Ring {
             .flags(squeue::Flags::ASYNC);
             // SAFETY: the descriptor, the slices and their bytes belong to `request`, on the heap. It is changed or freed only after
             // the completion, or after a failed submission, whose entry is dropped with the ring. Dropping this future frees nothing.
-            unsafe { self.uring.submission().push(&entry) }.ok()?;
-            self.uring
-                .submit()
-                .ok()
-                .filter(|submitted| *submitted == 1)?;
+            unsafe { self.uring.submission().push(&entry) }.map_err(io::Error::other)?;
+            if self.uring.submit()? != 1 {
+                return Err(io::Error::other("the entry was not submitted"));
+            }
             match self.completion().await {
-                0 => return Some(Err(io::ErrorKind::WriteZero.into())),
+                0 => return Ok(Err(io::ErrorKind::WriteZero.into())),
                 written @ 1.. => write.advance(written as usize),
                 // Such as when no worker could be started.
                 error
@@ -137,12 +152,12 @@ impl Ring {
                         libc::ECANCELED | libc::EAGAIN | libc::EINTR | libc::EOPNOTSUPP
                     ) =>
                 {
-                    return None;
+                    return Err(io::Error::from_raw_os_error(-error));
                 }
-                error => return Some(Err(io::Error::from_raw_os_error(-error))),
+                error => return Ok(Err(io::Error::from_raw_os_error(-error))),
             }
         }
-        Some(Ok(()))
+        Ok(Ok(()))
     }
 
     async fn completion(&mut self) -> i32 {
@@ -172,18 +187,28 @@ mod tests {
     use crate::limits::DISK_WRITE_BUFFERS;
 
     #[test]
+    fn an_unknown_file_system_is_not_supported() {
+        assert!(!is_supported(
+            &std::fs::File::open("/proc/self/status").unwrap()
+        ));
+    }
+
+    #[test]
     fn rings_are_reused_after_failed_and_abandoned_writes_and_threads_take_the_excess() {
         crate::testing::on_shard(|| async {
             let shard = context::try_current().unwrap();
-            if shard.driver != DriverKind::Uring || Ring::new().is_err() {
-                vivace_testkit::skip(format_args!("io_uring is not available"));
+            let temporary = tempfile::NamedTempFile::new().unwrap();
+            if shard.driver != DriverKind::Uring
+                || Ring::new().is_err()
+                || !is_supported(temporary.as_file())
+            {
+                vivace_testkit::skip(format_args!("io_uring is not available for appends"));
                 return Ok(());
             }
             let idle = || shard.local::<Rings>(|| unreachable!()).idle.borrow().len();
-            let temporary = tempfile::NamedTempFile::new().unwrap();
-            let options = |write| OpenOptions {
+            let options = OpenOptions {
                 read: true,
-                write,
+                write: true,
                 create: false,
                 create_new: false,
                 truncate: false,
@@ -192,11 +217,12 @@ mod tests {
             let len = DISK_WRITE_BUFFERS + 3;
             let buffers = |number: usize| vec![Bytes::from(vec![number as u8]); len];
 
-            let read_only = open(temporary.path(), options(false)).await.unwrap();
-            let error = read_only.write_through_at(0, buffers(0)).await.unwrap_err();
-            assert_eq!((error.raw_os_error(), idle()), (Some(libc::EBADF), 1));
+            // A character device has the file system of /dev, which is a tmpfs.
+            let full = open("/dev/full".as_ref(), options).await.unwrap();
+            let error = full.write_through_at(0, buffers(0)).await.unwrap_err();
+            assert_eq!((error.raw_os_error(), idle()), (Some(libc::ENOSPC), 1));
 
-            let file = open(temporary.path(), options(true)).await.unwrap();
+            let file = open(temporary.path(), options).await.unwrap();
             let write =
                 |number: usize| file.write_through_at((number * len) as u64, buffers(number));
             assert!(write(1).now_or_never().is_none());
@@ -211,8 +237,16 @@ mod tests {
                     .all(Result::is_ok)
             );
             assert_eq!(idle(), DISK_RINGS_PER_SHARD);
-            let expected = Vec::from_iter((0..count).flat_map(buffers).flatten());
-            assert!(file.read_at(0, count * len).await.unwrap() == expected);
+
+            // A thread takes over from a ring that refuses the entry.
+            let disabled = IoUring::builder().setup_r_disabled().build(1).unwrap();
+            let rings = shard.local::<Rings>(|| unreachable!());
+            rings.idle.borrow_mut().last_mut().unwrap().uring = disabled;
+            write(count).await.unwrap();
+            assert_eq!(idle(), DISK_RINGS_PER_SHARD - 1);
+
+            let expected = Vec::from_iter((0..=count).flat_map(buffers).flatten());
+            assert!(file.read_at(0, expected.len()).await.unwrap() == expected);
             Ok(())
         });
     }
