@@ -37,7 +37,7 @@ struct Arguments {
 /// Does what the arguments after `plan` ask for, and gives the exit code.
 pub fn run(arguments: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let outcome = match Arguments::try_parse_from(arguments) {
-        Ok(arguments) => answer(&arguments),
+        Ok(arguments) => answer(&arguments, err),
         Err(error) if error.use_stderr() => Err((2, error.to_string())),
         Err(help) => Ok(help.to_string()),
     };
@@ -55,9 +55,12 @@ pub fn run(arguments: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8
 }
 
 /// The error has the exit code.
-fn answer(arguments: &Arguments) -> Result<String, (u8, String)> {
+fn answer(arguments: &Arguments, err: &mut dyn Write) -> Result<String, (u8, String)> {
     let workload = &arguments.workload;
     let plan = Plan::new(workload).map_err(|why| (2, format!("error: {why}")))?;
+    if let Some(warning) = text::overload_warning(workload, &plan) {
+        let _ = writeln!(err, "{warning}");
+    }
     let mut text = text::print(workload, &plan);
     if let Some(path) = &arguments.values {
         let values = values::print(workload, &plan);

@@ -39,9 +39,6 @@ pub fn print(load: &Workload, plan: &Plan) -> String {
         lines.push(
             "Each has the costs of a cluster's components, and can do all the work that any one of them may get.".to_owned(),
         );
-        if let count @ 2.. = partitions(load) {
-            lines.push(format!("Warning: on the benchmarks' CPUs this load needs {count} partitions, and three processes have one. Use faster CPUs, or --mode distributed."));
-        }
     }
     if plan.kafka.is_some() {
         lines.push(
@@ -51,6 +48,14 @@ pub fn print(load: &Workload, plan: &Plan) -> String {
     }
     lines.push("This is extrapolated from benchmarks on a machine with 2 CPUs. They are those of a 2.0 GHz Xeon; recent CPUs need about half the time.\nCheck it on your hardware with vivace-load.\n".to_owned());
     lines.join("\n")
+}
+
+/// A warning if the load may be too high for the plan's mode.
+pub fn overload_warning(load: &Workload, plan: &Plan) -> Option<String> {
+    let count = partitions(load);
+    (plan.mode == Mode::ScalableSingleBinary && count > 1).then(|| {
+        format!("Warning: on the benchmarks' CPUs this load needs {count} partitions, and three processes have one. Use faster CPUs, or --mode distributed.")
+    })
 }
 
 fn table(plan: &Plan) -> Vec<String> {

@@ -16,8 +16,7 @@ use super::limits::{
     FIELD_VALUES_LEAST, INLINE_BYTES, NAME_BYTES, SPANS_PER_VALUE, VALUES_PER_PAUSE,
 };
 use super::{NAMES, Names, VALUES, is_service_name};
-use crate::distinct::column_slots;
-use crate::distinct::{Cell, RecentCells};
+use crate::distinct::{Cell, RecentCells, column_slots};
 use crate::section::{ChunkAt, Failure, SectionBuilder};
 use crate::writer::Sections;
 

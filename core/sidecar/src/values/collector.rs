@@ -8,8 +8,7 @@ use vivace_pause::Pause;
 use super::filter::page_of;
 use super::limits::VALUES_PER_PAUSE;
 use super::term::{INTRINSICS, Key, Term};
-use crate::distinct::RecentCells;
-use crate::distinct::column_slots;
+use crate::distinct::{RecentCells, column_slots};
 
 /// Terms are collected in ranges of hashes, each of which is sorted without a pause. Divides `BUCKETS`.
 pub(super) const RANGES: usize = 16;

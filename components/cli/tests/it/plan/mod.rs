@@ -13,7 +13,8 @@ fn run(line: &str) -> (u8, String) {
 fn plan(line: &str) -> Value {
     let (code, text) = run(&format!("{line} --json"));
     assert_eq!(code, 0, "{line}: {text}");
-    serde_json::from_str(&text).unwrap()
+    // A warning may follow.
+    serde_json::from_str(text.lines().next().unwrap()).unwrap()
 }
 
 fn of(plan: &Value, target: &str, key: &str) -> u64 {
@@ -126,6 +127,7 @@ fn three_processes_take_twenty_thousand_spans_in_two_gib_each() {
     assert_eq!(size(&plan(&format!("{line} 125k"))), [3, 9, 6]);
     let warns = |rate| run(&format!("{line} {rate}")).1.contains("Warning");
     assert!(warns("125k") && !warns("20k"));
+    assert!(warns("125k --json") && warns("125k --values -"));
 
     // What is stored has to fit into one partition.
     let (code, text) = run(&format!("{line} 200k"));
