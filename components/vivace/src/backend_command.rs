@@ -56,7 +56,7 @@ enum Command {
     },
     /// Removes traces of a tenant: from query results immediately, and from all blocks in the background.
     ///
-    /// Without --apply this is a dry run: it prints how many traces match.
+    /// Without --apply this is a dry run: it prints how many traces match. It does not support TLS.
     Redact(Redact),
     /// Lists blocks: format, level, time range, traces, size, and whether they are marked as compacted.
     #[command(override_usage = "vivace backend blocks --config.file=FILE [OPTIONS]")]

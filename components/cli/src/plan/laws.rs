@@ -33,7 +33,7 @@ pub const SAMPLER_GATEWAY_CPU: f64 = 7.23;
 /// "Steady state", with a cold broker. It is less at higher rates of a distributor and partition, whose batches are larger.
 pub const KAFKA_CPU: f64 = 2.99;
 
-/// "Scale": the mean cost of a cold query for each span in its range, from projections and from a scan.
+/// "Scale": the geometric mean of the cost of a cold query for each span in its range, from projections and from a scan.
 const PROJECTED_QUERY_CPU: f64 = 0.00924;
 const SCANNED_QUERY_CPU: f64 = 0.151;
 /// One in so many spans is assumed to be scanned: recent ones, and those of queries over whole traces.

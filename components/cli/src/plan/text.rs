@@ -53,9 +53,18 @@ pub fn print(load: &Workload, plan: &Plan) -> String {
 /// A warning if the load may be too high for the plan's mode.
 pub fn overload_warning(load: &Workload, plan: &Plan) -> Option<String> {
     let count = partitions(load);
-    (plan.mode == Mode::ScalableSingleBinary && count > 1).then(|| {
-        format!("Warning: on the benchmarks' CPUs this load needs {count} partitions, and three processes have one. Use faster CPUs, or --mode distributed.")
-    })
+    let advice = match plan.mode {
+        Mode::ScalableSingleBinary if count > 1 => {
+            "and three processes have one. Use faster CPUs, or --mode distributed"
+        }
+        Mode::Monolithic if count > single::partitions(&plan.components[0]) => {
+            "more than the default. Set ingest_log.embedded.partitions before the first start"
+        }
+        _ => return None,
+    };
+    Some(format!(
+        "Warning: on the benchmarks' CPUs this load needs {count} partitions, {advice}."
+    ))
 }
 
 fn table(plan: &Plan) -> Vec<String> {
@@ -169,6 +178,9 @@ fn stores(load: &Workload, plan: &Plan) -> Vec<String> {
         "Limits      rate_limit_bytes: {}, max_traces_per_user: {} (overrides.defaults.ingestion)",
         plan.rate_limit_bytes, plan.max_traces_per_user
     ));
+    if plan.mode == Mode::Monolithic {
+        lines.push("            Leave max_traces_per_user unset in one process, unless it should discard spans.".to_owned());
+    }
     lines
 }
 

@@ -101,6 +101,14 @@ fn one_process_costs_what_was_measured_for_its_requests() {
         "--spans-per-second 1M --mode single --headroom 0 --queries-per-second 0 --span-bytes 408",
     );
     assert_eq!(cpus(&measured, "all"), 18);
+    let warns = |rate| {
+        run(&format!(
+            "--mode single --queries-per-second 0 --spans-per-second {rate}"
+        ))
+        .1
+        .contains("Warning")
+    };
+    assert!(warns("200k") && !warns("50k"));
     let local = plan("--spans-per-second 50k");
     let remote = plan("--spans-per-second 50k --object-store");
     assert!(local["kafka"].is_null());
