@@ -1,10 +1,15 @@
 //! What bounds the work between two pauses, and sizes.
 
-/// Slots of levels, attributes or owners that are gone through between two pauses.
 /// What decoding takes for a moment by slot: a value, and levels.
 pub const BYTES_PER_SLOT: usize = 10;
 
+/// Slots of levels, attributes or owners that are gone through between two pauses.
 pub(super) const SLOTS_PER_PAUSE: usize = 50_000;
+
+/// The most slots that a chunk has of one leaf, in all and for each span that it may have. Decoding all attributes of a level takes
+/// over 50 bytes a slot, and a chunk is limited to 256 MiB.
+pub(super) const CHUNK_SLOTS: u64 = 3_000_000;
+pub(super) const CHUNK_SLOTS_PER_SPAN: u64 = 32;
 
 /// What the shape takes for each span: its resource and its scope.
 pub(super) const SHAPE_BYTES_PER_SPAN: usize = 8;

@@ -5,16 +5,22 @@ use std::ops::Range;
 use vivace_block::schema::Column as Leaf;
 use vivace_block_reader::{OpenBlock, Part, RowGroup};
 
+use super::limits::{CHUNK_SLOTS, CHUNK_SLOTS_PER_SPAN};
+
 /// Cuts a row group into ranges of rows with about at most `max_spans` spans each (taken on average: one trace may have more than that).
-/// Empty when there is no such row group.
+/// Ranges are shorter where spans have many attributes or events. Empty when there is no such row group.
 pub fn plan_rows(block: &OpenBlock, group_index: usize, max_spans: u32) -> Vec<Range<u32>> {
     let Some(group) = block.row_groups().get(group_index) else {
         return Vec::new();
     };
     let spans = spans_of(block, group);
     let rows = u64::from(group.rows);
+    let max_spans = u64::from(max_spans.max(1));
+    let slots = group.chunks.iter().map(|chunk| chunk.slots).max();
+    let max_slots = CHUNK_SLOTS.min(max_spans * CHUNK_SLOTS_PER_SPAN);
     let ranges = spans
-        .div_ceil(u64::from(max_spans.max(1)))
+        .div_ceil(max_spans)
+        .max(slots.unwrap_or(0).div_ceil(max_slots))
         .clamp(1, rows.max(1));
     let cut =
         |number: u64| u32::try_from(u128::from(rows) * u128::from(number) / u128::from(ranges));

@@ -5,6 +5,7 @@ mod intrinsics;
 mod joined;
 mod naive;
 mod parents;
+mod plan;
 mod rewritten;
 mod shared;
 mod support;
