@@ -16,7 +16,7 @@ pub const SINGLE_CPU: f64 = 18.0;
 pub const COMPACTION_CPU: f64 = 7.0;
 
 /// "Everyday load": one process, by the spans of a request, with the slower protocol where both were run.
-pub const REQUEST_CPU: [(f64, f64); 3] = [(500.0, 10.3), (100.0, 17.4), (10.0, 73.3)];
+pub const REQUEST_CPU: [(f64, f64); 3] = [(500.0, 11.6), (100.0, 19.4), (10.0, 64.0)];
 
 /// "Steady state": a cluster of one partition. That of live stores is for one zone, and the builder writes final blocks.
 pub const DISTRIBUTOR_CPU: f64 = 3.78;
@@ -34,8 +34,8 @@ pub const SAMPLER_GATEWAY_CPU: f64 = 7.23;
 pub const KAFKA_CPU: f64 = 2.99;
 
 /// "Scale": the geometric mean of the cost of a cold query for each span in its range, from projections and from a scan.
-const PROJECTED_QUERY_CPU: f64 = 0.00924;
-const SCANNED_QUERY_CPU: f64 = 0.151;
+const PROJECTED_QUERY_CPU: f64 = 0.00895;
+const SCANNED_QUERY_CPU: f64 = 0.137;
 /// One in so many spans is assumed to be scanned: recent ones, and those of queries over whole traces.
 pub const SCANNED_ONE_IN: f64 = 5.0;
 pub const QUERY_CPU: f64 =

@@ -92,7 +92,7 @@ fn every_process_fits_on_the_given_machines_and_they_hold_all() {
 
 #[test]
 fn one_process_costs_what_was_measured_for_its_requests() {
-    for (spans, expected) in [(2000, 25), (500, 25), (100, 32), (10, 88)] {
+    for (spans, expected) in [(2000, 25), (500, 25), (100, 33), (10, 78)] {
         let line = "--spans-per-second 1e6 --mode single --headroom 0 --queries-per-second 0";
         let plan = plan(&format!("{line} --spans-per-request {spans}"));
         assert_eq!(cpus(&plan, "all"), expected, "{spans}");
