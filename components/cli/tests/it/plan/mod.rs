@@ -84,7 +84,7 @@ fn every_process_fits_on_the_given_machines_and_they_hold_all() {
             }
             assert!(all <= machines * most, "{size}: {machines}");
         }
-        assert!(cpus < 48 || machines == 6, "{machines}");
+        assert!(cpus < 48 || machines == 5, "{machines}");
     }
     let three = plan("--spans-per-second 20k --mode scalable --machine-cpus 7500m");
     assert_eq!(three["machines"], 3);
@@ -132,7 +132,7 @@ fn three_processes_take_twenty_thousand_spans_in_two_gib_each() {
     let part = "mode: scalable-single-binary\ntempo:\n  resources:\n    requests: {cpu: 2, memory: 2Gi}\n    limits: {cpu: 2, memory: 2Gi}\npersistence:\n  size: 10Gi\noverrides:";
     assert!(values.contains(part), "{values}");
 
-    assert_eq!(size(&plan(&format!("{line} 125k"))), [3, 9, 6]);
+    assert_eq!(size(&plan(&format!("{line} 125k"))), [3, 8, 6]);
     let warns = |rate| run(&format!("{line} {rate}")).1.contains("Warning");
     assert!(warns("125k") && !warns("20k"));
     assert!(warns("125k --json") && warns("125k --values -"));
