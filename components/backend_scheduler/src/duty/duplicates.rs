@@ -1,7 +1,7 @@
 //! Compares final blocks with their neighbours, so that a span which two of them have does not stay twice: such blocks get a merge.
 //!
 //! `<tenant>/vivace_compared` has the 16 bytes of the ID of each block that is done. It only saves work: a block that it lacks is
-//! compared again. It leaves out the blocks that wait for a merge, so that the next scheduler finds their duplicates again.
+//! compared again. It leaves out the blocks that wait for a merge or for a neighbour, so that the next scheduler finds their duplicates.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -46,6 +46,14 @@ struct Tenant {
     is_unsaved: bool,
     /// Blocks, and until when they are left out.
     unreadable: HashMap<Uuid, Instant>,
+    postponed: BTreeMap<Uuid, Postponed>,
+}
+
+/// A neighbour that comparisons have left out. It gets a turn even if it is never due, such as the only block of its window.
+struct Postponed {
+    meta: Meta,
+    /// The blocks that were compared without it.
+    waiting: BTreeSet<Uuid>,
 }
 
 impl Tenant {
@@ -57,20 +65,26 @@ impl Tenant {
             return Vec::new();
         }
         let is_readable = |meta: &&Meta| !self.unreadable.contains_key(&meta.block_id);
-        let next = self.due.iter().filter(is_readable);
+        let postponed = self.postponed.values().map(|one| &one.meta);
+        let mut chosen = HashSet::new();
+        let next = self.due.iter().chain(postponed).filter(is_readable);
+        let next = next.filter(|meta| chosen.insert(meta.block_id));
         next.take(COMPARED_BLOCKS).cloned().collect()
     }
 
-    /// Forgets the pairs of which a block is gone. The other one is compared again: a successor may have the duplicates now.
-    fn forget_pairs(&mut self, live: &HashSet<Uuid>) {
+    /// Forgets blocks that are gone. Those that waited for them are compared again: a successor may have the duplicates now.
+    fn forget_gone(&mut self, live: &HashSet<Uuid>) {
         let is_gone = |pair: &mut [Uuid; 2]| !pair.iter().all(|block| live.contains(block));
-        for block in self.known.pairs.extract_if(.., is_gone).flatten() {
+        let paired = self.known.pairs.extract_if(.., is_gone).flatten();
+        let postponed = self.postponed.extract_if(.., |id, _| !live.contains(id));
+        for block in paired.chain(postponed.flat_map(|(_, one)| one.waiting)) {
             Arc::make_mut(&mut self.known.compared).remove(&block);
         }
     }
 
     fn encode(&self, live: &HashSet<Uuid>) -> Vec<u8> {
-        let waiting: HashSet<&Uuid> = self.known.pairs.iter().flatten().collect();
+        let mut waiting: HashSet<&Uuid> = self.known.pairs.iter().flatten().collect();
+        waiting.extend(self.postponed.values().flat_map(|one| &one.waiting));
         let done = self.known.compared.intersection(live);
         let done = done.filter(|block| !waiting.contains(block));
         done.flat_map(|block| block.into_bytes()).collect()
@@ -165,9 +179,11 @@ impl<'i> Comparer<'i> {
                 (tenant.known.compared, tenant.is_loaded) = (Arc::new(compared), true);
             });
         }
-        if self.change(name, |tenant| !tenant.known.pairs.is_empty()) {
+        if self.change(name, |tenant| {
+            !tenant.known.pairs.is_empty() || !tenant.postponed.is_empty()
+        }) {
             let live = self.live(name).await;
-            self.change(name, |tenant| tenant.forget_pairs(&live));
+            self.change(name, |tenant| tenant.forget_gone(&live));
         }
         let next = self.change(name, Tenant::next);
         if !next.is_empty() {
@@ -195,18 +211,17 @@ impl<'i> Comparer<'i> {
         ids
     }
 
-    /// The blocks that `new` ones are compared with, besides each other. Those that are due will have a turn of their own.
+    /// The blocks that `new` ones are compared with, besides each other, and those that are postponed: due and unreadable ones.
     async fn neighbours(
         &self,
         name: &Arc<str>,
         new: &[Meta],
         rules: &CompactionRules,
-    ) -> Vec<Meta> {
-        let mut left_out: HashSet<Uuid> = self.change(name, |tenant| {
+    ) -> (Vec<Meta>, Vec<Meta>) {
+        let left_out: HashSet<Uuid> = self.change(name, |tenant| {
             let due = tenant.due.iter().map(|meta| meta.block_id);
             due.chain(tenant.unreadable.keys().copied()).collect()
         });
-        left_out.extend(new.iter().map(|meta| meta.block_id));
         let live = self.inner.deps.blocklist.for_queries(name).live;
         let start = new.iter().map(|meta| meta.start_time).min();
         let end = new.iter().map(|meta| meta.end_time).max();
@@ -215,12 +230,14 @@ impl<'i> Comparer<'i> {
             let near = some.iter().filter(|other| {
                 (Some(other.end_time) >= start && Some(other.start_time) <= end)
                     && new.iter().any(|meta| may_join(meta, other, rules))
-                    && !left_out.contains(&other.block_id)
+                    && new.iter().all(|meta| meta.block_id != other.block_id)
             });
             neighbours.extend(near.cloned());
             breathe().await;
         }
         neighbours
+            .into_iter()
+            .partition(|meta| !left_out.contains(&meta.block_id))
     }
 
     /// False: there is no memory for it now.
@@ -230,7 +247,7 @@ impl<'i> Comparer<'i> {
             return Ok(false);
         };
         let rules = self.inner.rules(name);
-        let neighbours = self.neighbours(name, new, &rules).await;
+        let (neighbours, postponed) = self.neighbours(name, new, &rules).await;
         let mut pairs = BTreeSet::new();
         let alone = neighbours.is_empty().then_some(&[][..]);
         for others in neighbours.chunks(COMPARED_BLOCKS).chain(alone) {
@@ -256,12 +273,26 @@ impl<'i> Comparer<'i> {
             let compared = Arc::make_mut(&mut tenant.known.compared);
             compared.extend(new.iter().map(|meta| meta.block_id));
             tenant.known.pairs.extend(pairs);
+            for meta in new {
+                tenant.postponed.remove(&meta.block_id);
+            }
+            for other in &postponed {
+                let entry = tenant
+                    .postponed
+                    .entry(other.block_id)
+                    .or_insert_with(|| Postponed {
+                        meta: Arc::clone(other),
+                        waiting: BTreeSet::new(),
+                    });
+                let near = new.iter().filter(|meta| may_join(meta, other, &rules));
+                entry.waiting.extend(near.map(|meta| meta.block_id));
+            }
             tenant.is_unsaved = true;
         });
         Ok(true)
     }
 
-    /// A block that can't be read is left out for a while, and counts as not compared, so that it gets a turn of its own then.
+    /// A block that can't be read is left out for a while, and counts as not compared.
     async fn search(
         &self,
         name: &Arc<str>,
@@ -310,7 +341,7 @@ mod tests {
         assert!((0..stored.len()).all(|cut| decode(&stored[..cut]).is_empty()));
 
         // One of the pair was merged with something else.
-        tenant.forget_pairs(&[done, one].into());
+        tenant.forget_gone(&[done, one].into());
         assert!(tenant.known.pairs.is_empty() && !tenant.known.compared.contains(&one));
     }
 }

@@ -174,9 +174,12 @@ fn only_blocks_with_duplicates_are_merged_again_whatever_fails() -> vivace_testk
         assert_eq!(bucket.live(), EXPECTED.into());
         assert_eq!(bucket.merges.borrow().len(), 3);
 
-        // The block that has moved to the next window is alone there.
+        // The block that has moved to the next window is alone there, so it has had a turn only if it was unreadable.
         let stored = bucket.world.store.objects()[LIST].clone();
-        assert_eq!(stored.len(), 4 * 16);
+        let others = stored
+            .chunks(16)
+            .filter(|id| *id != EXPECTED[3].to_be_bytes());
+        assert_eq!(others.count(), 4);
         // The next scheduler compares nothing, or it would write the list anew.
         let marked = [&stored[..], &b"cut"[..]].concat();
         bucket.world.store.insert(LIST, marked.clone());
@@ -197,4 +200,19 @@ fn an_unreadable_block_holds_no_other_up_and_is_compared_later() {
     assert_eq!(bucket.live(), others.chain([0b1, 0b10]).collect());
     run(&sim, &bucket, 20, |_| {});
     assert_eq!(bucket.live(), EXPECTED.into());
+}
+
+#[test]
+fn an_unreadable_neighbour_that_is_alone_in_its_window_is_compared_later() {
+    // After one failure by the same scheduler, and after a lasting one by the next.
+    for (failures, schedulers) in [(1, 1), (u64::MAX, 2)] {
+        let (sim, bucket) = (Sim::new(1), bucket());
+        let key = block_object(TENANT, Uuid::from_u128(1 << 6), BlockObject::Data);
+        let fault = Fault::new(Operation::Get, &key, Effect::Refused, failures);
+        bucket.world.store.inject(fault);
+        for _ in 0..schedulers {
+            run(&sim, &bucket, 70, |_| {});
+        }
+        assert_eq!(bucket.live(), EXPECTED.into(), "{failures}");
+    }
 }
