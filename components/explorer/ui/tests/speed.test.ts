@@ -1,15 +1,33 @@
 // The numbers of README.md, as medians of five runs. Fails at twice the limits, because machines differ, and at more where
 // others use the same CPUs.
 import type { Page } from 'playwright-core'
-import { expect, test } from 'vitest'
+import { expect, inject, test } from 'vitest'
 import { ODD } from '../dev/odd.mjs'
 import { heapBytes } from './heap'
 import { usePages } from './pages'
 
-const open = usePages()
+const openPage = usePages()
 const RUNS = 5
 
 const median = (values: number[]): number => values.sort((a, b) => a - b)[Math.floor(values.length / 2)] ?? 0
+
+async function serverCpuSeconds(): Promise<number> {
+  const metrics = await (await fetch(new URL('/metrics', inject('page')))).text()
+  return Number(/^process_cpu_seconds_total (.+)$/m.exec(metrics)?.[1])
+}
+
+/** The CPUs that the server uses during the next half second. */
+async function serverLoad(): Promise<number> {
+  const before = await serverCpuSeconds()
+  await new Promise((resolve) => setTimeout(resolve, 500))
+  return ((await serverCpuSeconds()) - before) * 2
+}
+
+/** Waits until the server is idle: it builds blocks from the spans of the setup, on the browser's CPUs. */
+async function open(hash: string): Promise<Page> {
+  await expect.poll(serverLoad).toBeLessThan(0.2)
+  return openPage(hash)
+}
 
 /** How much longer work takes than its CPU time, because others are at work too. 1 on a machine of one's own. */
 function crowding(): number {
