@@ -129,7 +129,7 @@ impl Bucket {
 }
 
 /// Runs a scheduler and a worker for some minutes. `trouble` begins when the scheduler has just started.
-fn run(sim: &Sim, bucket: &Rc<Bucket>, minutes: u32, trouble: fn(&World)) {
+fn run(sim: &Sim, bucket: &Rc<Bucket>, minutes: u32, trouble: fn(&Rc<Bucket>)) {
     let own = Rc::clone(bucket);
     let main = move || {
         let bucket = Rc::clone(&own);
@@ -140,7 +140,7 @@ fn run(sim: &Sim, bucket: &Rc<Bucket>, minutes: u32, trouble: fn(&World)) {
             spawn(Class::Background, scheduler.clone().run(pending())).detach();
             spawn(Class::Background, Rc::clone(&bucket).work(scheduler)).detach();
             sleep(Duration::from_secs(5)).await;
-            trouble(&bucket.world);
+            trouble(&bucket);
             sleep(MINUTE * minutes).await;
             Ok(())
         }
@@ -162,9 +162,9 @@ fn only_blocks_with_duplicates_are_merged_again_whatever_fails() -> vivace_testk
         let (sim, bucket) = (Sim::new(seed), bucket());
         for _ in 0..5 {
             sim.crash_at_io(Sim::MAIN, sim.below(150));
-            let trouble: fn(&World) = match sim.below(3) {
-                0 => |world| world.store.set_full(true),
-                1 => |world| world.store.set_faults(Faults::often()),
+            let trouble: fn(&Rc<Bucket>) = match sim.below(3) {
+                0 => |bucket| bucket.world.store.set_full(true),
+                1 => |bucket| bucket.world.store.set_faults(Faults::often()),
                 _ => |_| {},
             };
             run(&sim, &bucket, 1 + sim.below(4) as u32, trouble);
@@ -215,4 +215,28 @@ fn an_unreadable_neighbour_that_is_alone_in_its_window_is_compared_later() {
         }
         assert_eq!(bucket.live(), EXPECTED.into(), "{failures}");
     }
+}
+
+#[test]
+fn the_successor_of_an_unreadable_neighbour_is_compared() {
+    const NEIGHBOUR: Uuid = Uuid::from_u128(1 << 6);
+    // This bit adds no spans.
+    const REWRITTEN: u128 = 1 << BLOCKS.len();
+    let (sim, bucket) = (Sim::new(1), bucket());
+    let key = block_object(TENANT, NEIGHBOUR, BlockObject::Data);
+    let fault = Fault::new(Operation::Get, &key, Effect::Refused, u64::MAX);
+    bucket.world.store.inject(fault);
+    run(&sim, &bucket, 40, |bucket| {
+        let bucket = Rc::clone(bucket);
+        let rewrite = async move {
+            sleep(MINUTE * 20).await;
+            bucket.world.remove(TENANT, &[NEIGHBOUR]);
+            bucket.write(NEIGHBOUR.as_u128() | REWRITTEN);
+            bucket.world.poll();
+        };
+        spawn(Class::Background, rewrite).detach();
+    });
+    let mut expected = EXPECTED;
+    expected[3] |= REWRITTEN;
+    assert_eq!(bucket.live(), expected.into());
 }
