@@ -270,7 +270,8 @@ impl Histograms {
         self.counts.add(index, weight);
     }
 
-    /// Adds the buckets of the highest scale in the octave of `top`, which is their highest step unless a higher octave has spans too.
+    /// Adds the buckets of the highest scale in the octave of `top`. That step must lie in the last filled bucket: when release
+    /// 0.4 or an earlier one reads the wire form, it adds a tile's last count at `top`.
     #[inline(always)]
     pub(crate) fn add_tile(
         &mut self,

@@ -177,12 +177,17 @@ fn add_fine(
     room: &mut Room,
 ) -> bool {
     let (highest, is_upper) = cell.highest_bucket;
-    let (mut step, mut fits) = (step_of_bucket(highest.into(), is_upper), true);
+    let longest = step_of_bucket(highest.into(), is_upper);
+    let (mut octave, mut fits) = (longest.octave(), true);
     for counts in cell.buckets.as_chunks::<TILE>().0.iter().rev() {
-        if counts.iter().fold(0, |bits, count| bits | count) != 0 {
-            fits &= into.add_tile((interval, step), counts, weight, room);
+        let filled =
+            (counts.iter().rev()).fold(0u32, |bits, &count| bits << 1 | u32::from(count > 0));
+        if let Some(last_bucket) = filled.checked_ilog2() {
+            // A cell knows the step of its longest span. In lower octaves, the upper step of the last filled bucket stands for it.
+            let top = Step::new(octave, 2 * last_bucket as u8 + 1).min(longest);
+            fits &= into.add_tile((interval, top), counts, weight, room);
         }
-        step = Step::new(step.octave() - 1, Step::LAST_PLACE);
+        octave -= 1;
     }
     fits
 }

@@ -127,9 +127,10 @@ impl ArchivedOctaveForm {
                 return Err(MISMATCH);
             }
             while filled != 0 {
-                let (place, _) = into.steps_of(filled.trailing_zeros() as usize);
+                let (first, steps) = into.steps_of(filled.trailing_zeros() as usize);
                 filled &= filled - 1;
-                let step = Step::new(octave, if filled == 0 { top } else { place });
+                // The count stays in its bucket wherever `top` lies: release 0.4 sends one above all of a tile's filled buckets.
+                let step = Step::new(octave, top.clamp(first, first + (steps - 1)));
                 let count = counts.next().filter(|count| *count > 0.0);
                 if !into.add(interval, step, count.ok_or(MISMATCH)?, room) {
                     return Err(Damage("value count exceeds the per-query limit"));
@@ -137,5 +138,31 @@ impl ArchivedOctaveForm {
             }
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rkyv::rancor::Error;
+
+    use super::*;
+    use crate::histogram::Small;
+    use crate::limits::MAX_SCALE;
+
+    #[test]
+    fn a_top_above_the_filled_buckets_moves_no_count() {
+        let as_release_0_4_sends_it = OctaveForm {
+            octave: 30,
+            first: 0,
+            tiles: vec![(0b101, Step::LAST_PLACE)],
+            counts: vec![7.0, 98.0],
+        };
+        let bytes = rkyv::to_bytes::<Error>(&as_release_0_4_sends_it).unwrap();
+        let form = rkyv::access::<ArchivedOctaveForm, Error>(&bytes).unwrap();
+        let mut histograms = Histograms::new(MAX_SCALE, Small::Kept);
+        form.read(&mut histograms, 1, &mut Room::default()).unwrap();
+        let read = &octaves(&histograms)[0];
+        assert_eq!(read.tiles, [(0b101, 5)]);
+        assert_eq!(read.counts, [7.0, 98.0]);
     }
 }

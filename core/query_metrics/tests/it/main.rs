@@ -6,6 +6,7 @@ mod batches;
 mod compare;
 mod oracle;
 mod quantiles;
+mod rollups;
 mod support;
 
 #[global_allocator]
