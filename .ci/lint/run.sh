@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # Lints the Python, shell, TypeScript and JavaScript files that exempt.txt does not list, and checks the licences of dependencies,
-# the keys of log lines, and that tests take their seeds from the testkit. Installs the linters into the target folder.
+# the keys of log lines, that builds share their Cargo features, and that tests take their seeds from the testkit.
+# Installs the linters into the target folder.
 #   .ci/lint/run.sh                all of them
-#   .ci/lint/run.sh typescript     some of python, shell, typescript, licences, seeds and logs
+#   .ci/lint/run.sh typescript     some of python, shell, typescript, licences, features, seeds and logs
 #   .ci/lint/run.sh workflows      only on request: the GitHub workflow
 #   .ci/lint/run.sh advisories     only on request, with the internet: known vulnerabilities of the dependencies that are shipped
 set -euo pipefail
@@ -98,7 +99,7 @@ lint_logs() {
   awk -f "$here/logs.awk" "${files[@]}" || status=1
 }
 
-[ $# -gt 0 ] || set -- python shell typescript licences seeds logs
+[ $# -gt 0 ] || set -- python shell typescript licences features seeds logs
 status=0
 for language in "$@"; do
   case "$language" in
@@ -106,11 +107,12 @@ for language in "$@"; do
     shell) lint_shell ;;
     typescript) lint_typescript ;;
     licences) lint_licences ;;
+    features) python3 "$here/features.py" || status=1 ;;
     seeds) lint_seeds ;;
     logs) lint_logs ;;
     workflows) lint_workflows ;;
     advisories) lint_advisories ;;
-    *) echo ".ci/lint/run.sh: unknown check $language; expected python, shell, typescript, licences, seeds, logs, workflows or advisories" >&2; exit 2 ;;
+    *) echo ".ci/lint/run.sh: unknown check $language; expected python, shell, typescript, licences, features, seeds, logs, workflows or advisories" >&2; exit 2 ;;
   esac
 done
 exit "$status"

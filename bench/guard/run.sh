@@ -6,5 +6,6 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 command -v valgrind >/dev/null || { echo "bench/guard/run.sh: valgrind is needed" >&2; exit 1; }
-cargo build --release -q -p vivace-guard
+# With the server's features, so that it shares the crates of `cargo build --release`.
+cargo build --release -q -p vivace -p vivace-guard --bin vivace-guard
 exec "${CARGO_TARGET_DIR:-target}/release/vivace-guard" compare bench/guard/INSTRUCTIONS.json "$@"

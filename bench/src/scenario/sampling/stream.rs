@@ -1,16 +1,16 @@
 //! The stream that every server gets, and the check of what was stored of it.
 
 use std::collections::HashSet;
-use std::fs::File;
+use std::fs;
 use std::path::Path;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use clap::Parser;
-use parquet::column::reader::get_typed_column_reader;
-use parquet::data_type::ByteArrayType;
-use parquet::errors::ParquetError;
-use parquet::file::reader::{FileReader as _, SerializedFileReader};
+use vivace_block::BlockMeta;
+use vivace_block_reader::OpenBlock;
+use vivace_pause::{block_on, never};
 
 use crate::data::Shape;
 use crate::load;
@@ -124,28 +124,17 @@ impl Stream {
     }
 }
 
-fn trace_ids(data: &Path, ids: &mut Ids) -> Result<(), ParquetError> {
-    let file = SerializedFileReader::new(File::open(data)?)?;
-    let columns = file.metadata().file_metadata().schema_descr().columns();
-    let column = columns
-        .iter()
-        .position(|column| column.path().string() == "TraceID");
-    let column = column.ok_or_else(|| ParquetError::General("no column TraceID".into()))?;
-    for group in 0..file.num_row_groups() {
-        let reader = file.get_row_group(group)?.get_column_reader(column)?;
-        let rows = file.metadata().row_group(group).num_rows() as usize;
-        let mut values = Vec::new();
-        get_typed_column_reader::<ByteArrayType>(reader).read_records(
-            rows,
-            None,
-            None,
-            &mut values,
-        )?;
-        ids.extend(
-            values
-                .iter()
-                .filter_map(|id| <[u8; 16]>::try_from(id.data()).ok()),
-        );
+fn meta_of(data: &Path) -> Result<BlockMeta, Box<dyn std::error::Error>> {
+    let json = fs::read(data.with_file_name("meta.json"))?;
+    Ok(BlockMeta::from_json(&json)?)
+}
+
+fn trace_ids(data: &Path, ids: &mut Ids) -> Result<(), Box<dyn std::error::Error>> {
+    let file = Bytes::from(fs::read(data)?);
+    let block = block_on(OpenBlock::open(&meta_of(data)?, &file))?;
+    for group in block.row_groups() {
+        let of_group = block_on(block.trace_ids(group, 0..group.rows, &file, never))?;
+        ids.extend(of_group.iter().map(|id| id.0));
     }
     Ok(())
 }
@@ -161,8 +150,7 @@ mod tests {
         for data in blocks {
             let mut ids = Ids::new();
             trace_ids(&data, &mut ids)?;
-            let file = SerializedFileReader::new(File::open(data)?)?;
-            assert_eq!(ids.len() as i64, file.metadata().file_metadata().num_rows());
+            assert_eq!(ids.len() as u64, meta_of(&data)?.total_objects);
         }
         Ok(())
     }

@@ -31,7 +31,7 @@ enum Layer {
 
 fn layer_of(folder: &str) -> Layer {
     match (folder, folder.split('/').next().unwrap()) {
-        ("core/boxed" | "core/limits" | "core/pause", _) => Layer::Base,
+        ("core/boxed" | "core/limits" | "core/pause" | "core/sort", _) => Layer::Base,
         (BINARY, _) => Layer::Binary,
         (_, "core") => Layer::Core,
         (_, "shards") => Layer::Shards,
