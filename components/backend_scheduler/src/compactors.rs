@@ -7,6 +7,7 @@ use std::collections::HashMap;
 use vivace_boxed::boxed;
 use vivace_protocol::backend_work::Outcome;
 use vivace_shards::time::Instant;
+use vivace_sort::ColdSort;
 
 use crate::inner::{Inner, now};
 use crate::jobs::{Job, Stage};
@@ -100,7 +101,7 @@ impl Inner {
                 }
             }
         }
-        silent.sort();
+        silent.cold_sort();
         for (job, worker) in silent {
             let why = format!("no heartbeat from the compactor for {COMPACTOR_SILENCE:?}");
             tracing::warn!(job, worker, "{why}; reassigning the job");

@@ -11,6 +11,7 @@ use vivace_protocol::backend_work::{Assigned, Outcome};
 use vivace_protocol::tempopb::backend_scheduler::JobType;
 use vivace_shards::metrics::BoundedLabel;
 use vivace_shards::time::{Instant, timeout};
+use vivace_sort::ColdSort;
 
 use crate::compactors::{is_compactor, worker_label};
 use crate::inner::{Inner, now};
@@ -184,7 +185,7 @@ impl Scheduler {
                 jobs.push(job);
             }
         }
-        jobs.sort_by_key(|job| (std::cmp::Reverse(job.shown_state()), &job.tenant, &job.id));
+        jobs.cold_sort_by_key(|job| (std::cmp::Reverse(job.shown_state()), &job.tenant, &job.id));
         jobs.truncate(STATUS_JOBS);
         let shown = |job: &Job| JobSummary {
             id: job.id.clone(),

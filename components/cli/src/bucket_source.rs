@@ -5,6 +5,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use vivace_cli_files::blocks::{ListedBlock, ObjectSource, ObjectSourceError};
 use vivace_shards::side;
+use vivace_sort::ColdSort;
 use vivace_storage::{Error as StorageError, Storage};
 
 /// Blocks the calling thread for each request.
@@ -51,7 +52,7 @@ impl ObjectSource for BucketSource {
         let ids = self.wait(tenant, self.0.block_ids(tenant))?;
         let mut live_ids = ids.live;
         live_ids.extend(ids.fresh.iter().map(|(id, _)| *id));
-        live_ids.sort_unstable();
+        live_ids.cold_sort();
         live_ids.dedup();
         let live = live_ids.iter().map(|id| ListedBlock {
             id: *id,

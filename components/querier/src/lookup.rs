@@ -28,6 +28,7 @@ use vivace_protocol::internal::{Cost, ScanReason};
 use vivace_protocol::trace::Fragment;
 use vivace_shards::memory::{Charge, Kind, try_charge};
 use vivace_shards::time::Instant;
+use vivace_sort::ColdSort;
 
 use self::turn::Turn;
 use crate::Error;
@@ -370,7 +371,7 @@ impl Querier {
         };
         let part_of = |id: &TraceId| (bloom::shard_of(*id, meta.bloom_shard_count()), *id);
         let mut by_part: Vec<_> = ids.iter().map(part_of).collect();
-        by_part.sort_unstable();
+        by_part.cold_sort();
         let parts =
             stream::iter(by_part.chunk_by(|one, other| one.0 == other.0)).map(async |ids| {
                 let filter = block.filter_part(ids[0].0).await?;
@@ -382,7 +383,7 @@ impl Querier {
             Err(error) if error.damaged_block().is_some() => ids.to_vec(),
             admitted => admitted?,
         };
-        admitted.sort_unstable();
+        admitted.cold_sort();
         Ok(admitted)
     }
 

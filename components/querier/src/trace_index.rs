@@ -14,6 +14,7 @@ use vivace_protocol::internal::Cost;
 use vivace_shards::breathe;
 use vivace_shards::memory::{Kind, try_charge};
 use vivace_sidecar::trace_index::{Cursor, Directory, PAGE_BYTES};
+use vivace_sort::ColdSort;
 
 use crate::limits::FILTERS_AT_ONCE;
 use crate::lookup::Querier;
@@ -72,7 +73,7 @@ impl Querier {
         let admitted = admitted.buffer_unordered(FILTERS_AT_ONCE);
         let admitted = admitted.try_filter(|(_, ids)| std::future::ready(!ids.is_empty()));
         let mut admitted: Vec<(usize, Vec<TraceId>)> = admitted.try_collect().await?;
-        admitted.sort_unstable_by_key(|(at, _)| *at);
+        admitted.cold_sort_by_key(|(at, _)| *at);
         add(cost, reads);
         Ok(admitted)
     }
@@ -132,7 +133,7 @@ impl Querier {
     fn usable_indexes(&self, tenant: &str) -> Vec<TraceIndexObject> {
         let mut objects = self.blocks().trace_indexes(tenant);
         objects.retain(|object| object.blocks > 1);
-        objects.sort_unstable_by_key(|object| Reverse((object.written, object.blocks, object.id)));
+        objects.cold_sort_by_key(|object| Reverse((object.written, object.blocks, object.id)));
         objects
     }
 
@@ -241,7 +242,7 @@ async fn joined(directory: &Directory, ids: &[TraceId]) -> Vec<Joined> {
         cursors.extend(some.iter().map(|id| (*id, directory.find(*id))));
         breathe().await;
     }
-    cursors.sort_unstable_by_key(|(_, cursor)| cursor.page());
+    cursors.cold_sort_by_key(|(_, cursor)| cursor.page());
     let mut all: Vec<Joined> = Vec::new();
     for (id, cursor) in cursors {
         let start = cursor.page().unwrap_or(0);

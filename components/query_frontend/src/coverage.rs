@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use vivace_block::Commits;
 use vivace_protocol::internal::{Caller, Gap, Gaps, LiveData, LiveRange};
+use vivace_sort::ColdSort;
 
 use crate::partial::SharedGaps;
 use crate::source::TraceSourceError;
@@ -202,7 +203,7 @@ impl Coverage {
     pub fn partitions(&self, ring: Option<&BTreeSet<u32>>) -> Vec<u32> {
         let listed = self.commits.offsets.keys();
         let mut all: Vec<u32> = listed.chain(ring.into_iter().flatten()).copied().collect();
-        all.sort_unstable();
+        all.cold_sort();
         all.dedup();
         all
     }

@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use quick_cache::sync::Cache;
 use vivace_model::Partitions;
+use vivace_sort::ColdSort;
 
 use crate::desc::{History, OwnerState, Partition, PartitionRingDesc, PartitionState};
 use crate::limits::{CACHED_TOKENS, RETURN_SECONDS};
@@ -193,7 +194,7 @@ impl PartitionRing {
     pub fn missing(&self) -> impl Iterator<Item = u32> {
         let owned = self.desc.owners.values().map(|owner| owner.partition);
         let mut missing: Vec<u32> = owned.filter(|id| self.state(*id).is_none()).collect();
-        missing.sort_unstable();
+        missing.cold_sort();
         missing.dedup();
         missing.into_iter()
     }
@@ -235,7 +236,7 @@ mod tests {
         let tokens = ring.tokens(tenant, size);
         assert!(tokens.is_sorted());
         let mut partitions: Vec<_> = tokens.iter().map(|(_, partition)| *partition).collect();
-        partitions.sort_unstable();
+        partitions.cold_sort();
         partitions.dedup();
         assert_eq!(tokens.len(), 512 * partitions.len());
         partitions

@@ -5,6 +5,7 @@ use std::ops::Range;
 use foldhash::HashMap;
 use vivace_model::{BatchFull, Partitions, SpanBatch, SpanBatchBuilder, TraceId};
 use vivace_sampling::{Kept, PolicySet, Randomness, Stamp, Stamper};
+use vivace_sort::ColdSort;
 
 use crate::limits::BATCH_BYTES;
 use crate::pins::PIN_POLICY;
@@ -90,7 +91,7 @@ impl<'s> RowSelection<'s> {
                 }
             }
         }
-        runs.sort_by_key(|run| run.partition);
+        runs.cold_sort_by_key(|run| run.partition);
         let mut set = PolicySet::default();
         if let Some(sampled) = &part.sampled {
             set.annotate = sampled.annotate;

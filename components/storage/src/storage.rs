@@ -10,6 +10,7 @@ use futures_util::future::try_join_all;
 use vivace_boxed::boxed;
 use vivace_config::blocks::object_stores::StoreKind;
 use vivace_config::blocks::storage::TraceStorage;
+use vivace_sort::ColdSort;
 
 use crate::conditional::Fencing;
 use crate::error::Error;
@@ -252,7 +253,7 @@ impl Storage {
         let mut found: Vec<_> = objects
             .map(|(key, info)| (key, info.last_modified))
             .collect();
-        found.sort_unstable();
+        found.cold_sort();
         Ok(found)
     }
 
@@ -264,7 +265,7 @@ impl Storage {
             Backend::Local(local) => local.list(prefix).await,
             _ => {
                 let mut objects = self.pages(PageRequest::new(prefix, |_| true), None).await?;
-                objects.sort_by(|a, b| a.0.cmp(&b.0));
+                objects.cold_sort_by(|a, b| a.0.cmp(&b.0));
                 Ok(objects)
             }
         }

@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use vivace_model::{TraceId, View};
 use vivace_sampling::operations::Call;
+use vivace_sort::ColdSort;
 
 use crate::codec::{FormatError, Reader, Writer};
 use crate::edges::Edges;
@@ -128,7 +129,7 @@ impl Detector {
             }
         }
         // All samplers list the same examples.
-        selected.sort_unstable_by_key(|one| one.traces.first().copied());
+        selected.cold_sort_by_key(|one| one.traces.first().copied());
         selected
             .iter()
             .for_each(|one| model.episodes.count_traces(one));

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use vivace_model::TraceId;
+use vivace_sort::ColdSort;
 
 use crate::codec::{Parsed, Reader, Writer};
 use crate::episode::{Episode, Finding};
@@ -36,7 +37,7 @@ impl Episodes {
     /// Open ones first, and the newest first.
     pub fn list(&self) -> Vec<Episode> {
         let mut all: Vec<Episode> = self.open().chain(&self.ended).cloned().collect();
-        all.sort_by_key(|episode| (episode.ended.is_some(), u64::MAX - episode.opened));
+        all.cold_sort_by_key(|episode| (episode.ended.is_some(), u64::MAX - episode.opened));
         all
     }
 

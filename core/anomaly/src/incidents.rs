@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 use vivace_causes::{Cause, FindingType, Summary};
+use vivace_sort::ColdSort;
 
 use crate::codec::{FormatError, Reader, Writer};
 use crate::episode::Episode;
@@ -107,7 +108,7 @@ impl Incidents {
     /// Open ones first, and the newest first.
     pub fn list(&self) -> Vec<Incident> {
         let mut all: Vec<Incident> = self.all.iter().rev().cloned().collect();
-        all.sort_by_key(|incident| incident.ended.is_some());
+        all.cold_sort_by_key(|incident| incident.ended.is_some());
         all
     }
 

@@ -5,6 +5,7 @@ use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
 use vivace_sampling::operations::Operation;
+use vivace_sort::ColdSort;
 
 use crate::baseline::Baseline;
 use crate::codec::{Parsed, Reader, Writer};
@@ -89,7 +90,7 @@ impl Model {
                 None => unknown.push((key, operation, sample)),
             }
         }
-        unknown.sort_by_key(|(.., sample)| u64::MAX - sample.tally.calls.total() as u64);
+        unknown.cold_sort_by_key(|(.., sample)| u64::MAX - sample.tally.calls.total() as u64);
         for (key, operation, sample) in unknown {
             if self.baselines.len() < MAX_OPERATIONS && memory.try_grow(Baseline::BYTES) {
                 let baseline = self
@@ -110,7 +111,7 @@ impl Model {
         // If there is no room for all, the largest deviations get it.
         let size =
             |finding: &Finding| finding.measure.observed / finding.measure.baseline.max(1e-3);
-        findings.sort_by(|one, other| size(other).total_cmp(&size(one)));
+        findings.cold_sort_by(|one, other| size(other).total_cmp(&size(one)));
         let (opened, resolved) = self.episodes.update(&findings, now);
         memory.set(self.bytes());
         Outcome {
@@ -135,7 +136,7 @@ impl Model {
             let mut spare: Vec<(f64, u64)> = spare
                 .map(|(key, baseline)| (baseline.worth(now), *key))
                 .collect();
-            spare.sort_by(|one, other| one.0.total_cmp(&other.0));
+            spare.cold_sort_by(|one, other| one.0.total_cmp(&other.0));
             spare.truncate(self.baselines.len() / 8);
             spare
                 .iter()

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use vivace_sort::ColdSort;
+
 use crate::codec::{Parsed, Reader, Writer};
 use crate::episode::{Finding, Kind, Measure};
 use crate::limits::{INTERVAL, MAX_CANDIDATES};
@@ -53,7 +55,7 @@ impl Novelty {
                 .iter()
                 .map(|(key, one)| (one.sighting.traces, *key))
                 .collect();
-            rarest.sort_unstable();
+            rarest.cold_sort();
             known.extend(
                 rarest[..rarest.len() - MAX_CANDIDATES]
                     .iter()

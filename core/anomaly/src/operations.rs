@@ -5,6 +5,7 @@ use std::sync::Arc;
 use foldhash::HashMap;
 use vivace_model::View;
 use vivace_sampling::operations::{Call, Operation, Source, mix, service_key, service_name};
+use vivace_sort::ColdSort;
 
 use crate::baseline::Thresholds;
 use crate::histogram::{BUCKETS, Counts};
@@ -223,7 +224,7 @@ impl Table {
                 ranked.push((if is_spare { 0.0 } else { tracked.activity }, slot));
             }
         }
-        ranked.sort_by(|one, other| one.0.total_cmp(&other.0));
+        ranked.cold_sort_by(|one, other| one.0.total_cmp(&other.0));
         let spare = ranked.partition_point(|(activity, _)| *activity == 0.0);
         ranked.truncate(spare.max(self.index.len() / 8));
         for (_, slot) in ranked {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use foldhash::HashMap;
 use vivace_model::{TraceId, View};
 use vivace_sampling::operations::{Call, mix, service_key, text_of};
+use vivace_sort::ColdSort;
 
 use crate::codec::{Parsed, Reader, Writer};
 use crate::edges::Edges;
@@ -228,7 +229,7 @@ impl Recorder {
             .into_values()
             .map(|one| one.0)
             .collect();
-        sightings.sort_unstable_by_key(|sighting| sighting.key);
+        sightings.cold_sort_by_key(|sighting| sighting.key);
         let report = Report {
             samples: self.table.cut(is_excessive),
             sightings,

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use rkyv::{Archive, Deserialize, Serialize};
 use vivace_semconv::keys::PEER_PORT;
 use vivace_semconv::restates_failure;
+use vivace_sort::ColdSort;
 use vivace_traceql::{Attribute, Field, Scope, Static};
 use xxhash_rust::xxh64::xxh64;
 
@@ -247,7 +248,7 @@ impl Profiles {
                 .then_some((value, shares))
         });
         let mut distinctive: Vec<_> = distinctive.collect();
-        distinctive.sort_by(|(a, of_a), (b, of_b)| {
+        distinctive.cold_sort_by(|(a, of_a), (b, of_b)| {
             (of_b[1] - of_b[0])
                 .total_cmp(&(of_a[1] - of_a[0]))
                 .then_with(|| a.cmp(b))
@@ -256,7 +257,7 @@ impl Profiles {
             .into_iter()
             .map(|(value, shares)| value.report(shares))
             .collect();
-        attributes.sort_by_key(|value| value.symptom);
+        attributes.cold_sort_by_key(|value| value.symptom);
         attributes.truncate(LISTED_VALUES);
         AttributeReport {
             traces: totals[1].traces,
@@ -299,7 +300,7 @@ impl Profiles {
         let mut texts = groups
             .into_values()
             .find(|texts| 2 * texts.len() >= self.sides[1].len())?;
-        texts.sort_unstable();
+        texts.cold_sort();
         Some(
             texts
                 .chunk_by(|a, b| a == b)

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use vivace_semconv::is_request;
+use vivace_sort::ColdSort;
 
 use crate::summary::{CONSUMER, Operation, Summary, SummaryKind};
 use crate::sums::Sum as _;
@@ -66,7 +67,7 @@ impl Summary {
             )
         };
         let mut common = Vec::from_iter(frequent.chain(internal).take(COMMON_OPERATIONS).map(key));
-        common.sort_unstable();
+        common.cold_sort();
         SummaryKind::RareOperations { common }
     }
 
@@ -84,7 +85,7 @@ impl Summary {
                 .into_iter()
                 .filter(|(operation, messages)| operation.kind == CONSUMER && is_enough(messages)),
         );
-        busy.sort_by_key(|(_, messages)| Reverse(*messages));
+        busy.cold_sort_by_key(|(_, messages)| Reverse(*messages));
         let (skipped, others) = busy.split_at(busy.len().min(SKIPPED_CONSUMERS));
         let conditions = Vec::from_iter(
             skipped

@@ -1,6 +1,7 @@
 //! The result of comparing two summaries. It serializes as most of the response of `/api/causes`.
 
 use serde::{Deserialize, Serialize};
+use vivace_sort::ColdSort;
 
 use crate::attributes::{AttributeValue, Comparison};
 use crate::change::Change;
@@ -395,7 +396,7 @@ fn comparisons(
         .zip(scored)
         .flat_map(|(place, cause)| (place..).zip(&cause.evidence));
     let mut findings: Vec<(usize, &&Evidence<'_>)> = findings.collect();
-    findings.sort_by_key(|(place, _)| *place);
+    findings.cold_sort_by_key(|(place, _)| *place);
     let mut all: Vec<(Comparison, f64)> = Vec::new();
     for (_, evidence) in findings {
         let affected = describe::query(evidence);
@@ -461,7 +462,7 @@ fn critical_path(compared: &Compared<'_>) -> Vec<CriticalTime> {
         groups.push((sides[0].0.max(sides[1].0), rows[0].key, sides));
     }
     groups.retain(|(most, ..)| *most > 0.0);
-    groups.sort_by(|a, b| b.0.total_cmp(&a.0));
+    groups.cold_sort_by(|a, b| b.0.total_cmp(&a.0));
     groups.truncate(CRITICAL_PATH_ROWS);
     let rows = groups
         .into_iter()
@@ -477,6 +478,6 @@ fn critical_path(compared: &Compared<'_>) -> Vec<CriticalTime> {
             baseline_examples: baseline.1.ids(),
         });
     let mut rows: Vec<_> = rows.collect();
-    rows.sort_by(|a, b| (b.observed - b.baseline).total_cmp(&(a.observed - a.baseline)));
+    rows.cold_sort_by(|a, b| (b.observed - b.baseline).total_cmp(&(a.observed - a.baseline)));
     rows
 }

@@ -4,6 +4,7 @@ use std::ops::RangeInclusive;
 
 use rkyv::{Archive, Deserialize, Serialize};
 use vivace_model::TraceId;
+use vivace_sort::ColdSort;
 
 use crate::summary::Summary;
 
@@ -33,7 +34,7 @@ pub fn sample_order(trace: TraceId) -> u64 {
 
 /// Sorts inclusive ranges, and joins those that touch.
 fn joined(mut ranges: Vec<(u64, u64)>) -> Vec<(u64, u64)> {
-    ranges.sort_unstable();
+    ranges.cold_sort();
     ranges.dedup_by(|next, last| {
         let touches = next.0 <= last.1.saturating_add(1);
         if touches {

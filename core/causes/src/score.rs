@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use vivace_sort::ColdSort;
+
 use crate::evidence::Evidence;
 use crate::limits::{CAUSES, FINDINGS};
 use crate::report::FindingType;
@@ -188,7 +190,7 @@ pub(crate) fn services<'e, 's>(
             }
         }
         let mut evidence = service.evidence.clone();
-        evidence.sort_by(|a, b| strength(b).total_cmp(&strength(a)));
+        evidence.cold_sort_by(|a, b| strength(b).total_cmp(&strength(a)));
         evidence.truncate(FINDINGS);
         scored.push(Scored {
             service: name,
@@ -197,7 +199,7 @@ pub(crate) fn services<'e, 's>(
         });
     }
     rank_backlogs_after_causes(compared, &mut scored);
-    scored.sort_by(|a, b| b.score.total_cmp(&a.score));
+    scored.cold_sort_by(|a, b| b.score.total_cmp(&a.score));
     let best = scored.first().map_or(0.0, |first| first.score);
     scored.retain(|one| one.score >= LEAST_SCORE * best);
     scored.truncate(CAUSES);

@@ -8,6 +8,7 @@ use foldhash::fast::RandomState;
 use hashbrown::HashMap;
 use hashbrown::HashTable;
 use vivace_pause::Pacer;
+use vivace_sort::ColdSort;
 use vivace_traceql::{Field, Intrinsic, MetricsFunction, Static};
 
 use crate::accumulate::{Count, Room, Slot as _, Window};
@@ -333,7 +334,7 @@ impl AttributeCounts {
             ranked.select_nth_unstable(most).0,
             vec![None; self.values.len()],
         );
-        kept.sort_unstable_by_key(|(_, old)| *old);
+        kept.cold_sort_by_key(|(_, old)| *old);
         for (new, &(_, old)) in kept.iter().enumerate() {
             self.values.swap(new, old);
             numbers[old] = Some(new as u32);

@@ -4,6 +4,7 @@
 use std::cmp::Ordering;
 
 use vivace_model::TraceId;
+use vivace_sort::ColdSort;
 
 use crate::exemplar_rows::FirstRows;
 use crate::labels::tie_order;
@@ -218,10 +219,10 @@ impl Reservoir {
     /// By time, as many as are wanted, one of a trace.
     pub(crate) fn chosen(&self) -> Vec<&Chosen> {
         let mut all: Vec<_> = self.slots.iter().flatten().collect();
-        all.sort_by(|one, other| one.order(other));
+        all.cold_sort_by(|one, other| one.order(other));
         all.dedup_by_key(|chosen| chosen.trace_rank());
         all.truncate(self.max as usize);
-        all.sort_by_key(|chosen| chosen.unix_nano / MILLISECOND);
+        all.cold_sort_by_key(|chosen| chosen.unix_nano / MILLISECOND);
         all
     }
 }

@@ -6,6 +6,7 @@
 use std::ops::Range;
 
 use vivace_model::prefetch;
+use vivace_sort::ColdSort;
 
 use crate::accumulate::{Buckets, Count, Room, Slot, Window};
 use crate::exponential::Step;
@@ -209,7 +210,7 @@ impl Histograms {
         let octaves = self.tiles.iter();
         let octaves = octaves.map(|(number, window)| (number.cast_signed(), window));
         let mut octaves: Vec<_> = octaves.collect();
-        octaves.sort_unstable_by_key(|(octave, _)| *octave);
+        octaves.cold_sort_by_key(|(octave, _)| *octave);
         octaves
     }
 

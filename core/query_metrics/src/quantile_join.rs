@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use foldhash::fast::RandomState;
 use hashbrown::HashMap;
+use vivace_sort::ColdSort;
 use vivace_traceql::{MathOp, MetricsFunction, Static};
 
 use crate::labels::{BUCKET, NAME, NIL, QUANTILE};
@@ -93,7 +94,7 @@ pub(crate) fn combine(
             .iter()
             .filter(|(name, value)| is_keyed && &**name != QUANTILE && *value != nil);
         let mut labels: Vec<_> = labels.cloned().collect();
-        labels.sort_by(|a, b| a.0.cmp(&b.0));
+        labels.cold_sort_by(|a, b| a.0.cmp(&b.0));
         JoinKey::of(&labels)
     };
     let mut partners: HashMap<JoinKey, Vec<&Row>, RandomState> = HashMap::default();

@@ -2,6 +2,7 @@
 
 use std::cmp::Ordering;
 
+use vivace_sort::ColdSort;
 use vivace_traceql::Compare;
 
 use crate::labels::tie_order;
@@ -86,7 +87,7 @@ fn passes(compare: Compare, value: f64, limit: f64) -> bool {
 fn keep(rows: &mut [Row], count: usize, largest: bool) {
     // Ranks of labels decide between equal values.
     let mut order: Vec<usize> = (0..rows.len()).collect();
-    order.sort_by(|&a, &b| tie_order(&rows[a].labels, &rows[b].labels));
+    order.cold_sort_by(|&a, &b| tie_order(&rows[a].labels, &rows[b].labels));
     let mut ranks = vec![0; rows.len()];
     for (rank, &row) in order.iter().enumerate() {
         ranks[row] = rank;

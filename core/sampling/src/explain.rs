@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 use vivace_model::TraceId;
+use vivace_sort::ColdSort;
 
 use crate::coin::Source;
 use crate::policy::Mode;
@@ -64,7 +65,7 @@ impl Rules {
         };
         let keep = if self.keeps_rest { 1.0 } else { highest(false) };
         let mut rules: Vec<&Rule> = self.rules.iter().collect();
-        rules.sort_by_key(|rule| rule.policy);
+        rules.cold_sort_by_key(|rule| rule.policy);
         let votes = rules.into_iter().map(|rule| PolicyVote {
             name: rule.name.to_string(),
             kind: rule.kind.clone(),

@@ -5,6 +5,8 @@ mod variant;
 use std::cell::Cell;
 use std::sync::Arc;
 
+use vivace_sort::ColdSort;
+
 use crate::coin::{Coin, Upstream};
 use crate::document;
 use crate::learned::{Learned, LearnedPolicy};
@@ -94,7 +96,7 @@ impl Rules {
         });
         let is_on = |rule: &Rule| set.enabled && rule.mode != Mode::Off;
         let mut rules: Vec<Rule> = rules.filter(is_on).collect();
-        rules.sort_by(|a, b| a.name.cmp(&b.name));
+        rules.cold_sort_by(|a, b| a.name.cmp(&b.name));
         let learned = learned_policies(&mut rules);
 
         let (mut used, mut measures) = (0u128, Vec::new());
@@ -219,7 +221,7 @@ fn learned_policies(rules: &mut [Rule]) -> Vec<LearnedPolicy> {
             found.push((order, settings, rule));
         }
     }
-    found.sort_by_key(|(order, ..)| *order);
+    found.cold_sort_by_key(|(order, ..)| *order);
     let numbered = found.into_iter().enumerate();
     let policies = numbered.map(|(position, (_, settings, rule))| {
         rule.learned = Some(position);

@@ -7,6 +7,8 @@ use std::os::fd::AsRawFd;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
+use vivace_sort::ColdSort;
+
 use super::{DirEntry, OpenOptions};
 use crate::limits::{DISK_DIR_ENTRIES, DISK_META_QUEUE, DISK_META_THREADS};
 use crate::mailbox::oneshot;
@@ -121,7 +123,7 @@ pub(super) fn read_dir(path: &Path) -> io::Result<Vec<DirEntry>> {
             len: metadata.len(),
         });
     }
-    entries.sort_by(|a, b| a.name.cmp(&b.name));
+    entries.cold_sort_by(|a, b| a.name.cmp(&b.name));
     Ok(entries)
 }
 

@@ -9,6 +9,7 @@ use hickory_resolver::config::{LookupIpStrategy, NameServerConfig, ResolverConfi
 use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::proto::rr::{RData, RecordType};
 use vivace_boxed::boxed;
+use vivace_sort::ColdSort;
 
 use super::address::{Address, Discovery};
 use super::system;
@@ -51,7 +52,7 @@ impl Resolver {
                 Err(error) => failure = Some(error),
             }
         }
-        found.sort_unstable();
+        found.cold_sort();
         found.dedup();
         found.truncate(DNS_ADDRESSES);
         match failure {

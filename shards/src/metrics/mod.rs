@@ -30,6 +30,7 @@ use prometheus::{
     Counter, CounterVec, Gauge, GaugeVec, Histogram, HistogramOpts, HistogramVec, IntCounter,
     IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry, TextEncoder,
 };
+use vivace_sort::ColdSort;
 
 /// The content type of what [`render`] returns.
 pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -303,7 +304,7 @@ pub fn histogram_vec(name: &str, help: &str, labels: &[&str], buckets: &[f64]) -
 /// Bounds in ascending order without repeats, as `prometheus` demands.
 fn ascending(name: &str, buckets: &[f64]) -> Vec<f64> {
     let mut bounds: Vec<f64> = buckets.iter().copied().filter(|b| !b.is_nan()).collect();
-    bounds.sort_by(f64::total_cmp);
+    bounds.cold_sort_by(f64::total_cmp);
     bounds.dedup();
     if bounds.len() != buckets.len() {
         tracing::error!(

@@ -7,6 +7,7 @@ use std::time::Duration;
 use uuid::Uuid;
 use vivace_block::BlockMeta;
 use vivace_block::limits::ROW_BYTES;
+use vivace_sort::ColdSort;
 
 use super::member::{Classes, Member, Place};
 use super::{BlockSelection, CompactionCandidate, CompactionRules, SkipReason, finality, wide};
@@ -109,7 +110,7 @@ impl<'r> Jobs<'r> {
         let is_settled = newest <= Some(self.settled);
         let is_backfill =
             is_settled && self.rules.is_wide && wide::are_arriving(&members, self.rules);
-        members.sort_unstable_by_key(|one| {
+        members.cold_sort_by_key(|one| {
             let id = one.meta.block_id;
             (one.level, one.class, one.source, one.offset, one.end, id)
         });
@@ -123,18 +124,18 @@ impl<'r> Jobs<'r> {
             self.wide(place, &members, is_backfill, is_fast)
         } else {
             let mut rest = self.full(place, members, |one| (one.level, one.class, one.source));
-            rest.sort_unstable_by_key(|one| (one.level, one.class, one.end, one.meta.block_id));
+            rest.cold_sort_by_key(|one| (one.level, one.class, one.end, one.meta.block_id));
             self.full(place, rest, |one| (one.level, one.class, None))
         };
         if !is_quiet || self.found.len() > before || !is_settled || is_backfill {
             return;
         }
-        rest.sort_unstable_by_key(|one| (one.class, one.meta.size, one.end, one.meta.block_id));
+        rest.cold_sort_by_key(|one| (one.class, one.meta.size, one.end, one.meta.block_id));
         for equal in rest.chunk_by(|a, b| a.class == b.class) {
             self.leftovers(place, equal);
         }
         if self.found.len() == before {
-            rest.sort_unstable_by_key(|one| (one.meta.size, one.end, one.meta.block_id));
+            rest.cold_sort_by_key(|one| (one.meta.size, one.end, one.meta.block_id));
             self.leftovers(place, &rest);
         }
         if self.found.len() == before && !finals.is_empty() {
@@ -146,13 +147,13 @@ impl<'r> Jobs<'r> {
     /// For the blocks that a window keeps. If no two fit into a job, they are what it would keep without final blocks, as the windows
     /// of earlier releases do.
     fn note_uncompared(&mut self, mut members: Vec<Member<'_>>) {
-        members.sort_unstable_by_key(|one| one.meta.total_objects);
+        members.cold_sort_by_key(|one| one.meta.total_objects);
         if !matches!(members[..], [least, next, ..] if fit(least, next, self.rules)) {
             return;
         }
         let compared = &self.rules.comparisons.compared;
         members.retain(|one| !compared.contains(&one.meta.block_id));
-        members.sort_unstable_by_key(|one| (one.end, one.meta.block_id));
+        members.cold_sort_by_key(|one| (one.end, one.meta.block_id));
         (self.uncompared).extend(members.iter().map(|one| Arc::clone(one.meta)));
     }
 
@@ -269,7 +270,7 @@ impl<'r> Jobs<'r> {
     }
 
     pub(super) fn finish(mut self) -> BlockSelection {
-        self.found.sort_by_key(|(urgency, _)| *urgency);
+        self.found.cold_sort_by_key(|(urgency, _)| *urgency);
         BlockSelection {
             jobs: self.found.into_iter().map(|(_, job)| job).collect(),
             backlog: self.backlog,

@@ -26,6 +26,7 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 use uuid::Uuid;
 use vivace_block::BlockMeta;
+use vivace_sort::ColdSort;
 
 pub use self::arrivals::Arrivals;
 use self::finality::Rate;
@@ -118,7 +119,7 @@ pub fn select(
             }
         }
     }
-    under_way.sort_unstable();
+    under_way.cold_sort();
     for (place, members) in places {
         let is_quiet = under_way.binary_search(&place).is_err();
         let is_fast = rates.get(&place).is_some_and(|rate| rate.is_high(rules));

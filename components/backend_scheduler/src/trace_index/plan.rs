@@ -12,6 +12,7 @@ use uuid::Uuid;
 use vivace_block::{BlockMeta, TraceIndexObject};
 use vivace_shards::breathe;
 use vivace_sidecar::trace_index::{Directory, MAX_BLOCKS, MAX_TRACES, hash_bits};
+use vivace_sort::ColdSort;
 
 /// A tenant gets indexes from so many blocks on, and keeps them down to half as many.
 pub(super) const TENANT_BLOCKS: usize = 32;
@@ -96,7 +97,7 @@ impl Coverage {
                 index.object.id,
             )
         };
-        ranked.sort_by_key(rank);
+        ranked.cold_sort_by_key(rank);
         let mut needed: Vec<Index> = Vec::new();
         while let Some(mut index) = ranked.pop() {
             let before = index.blocks.len();
@@ -115,7 +116,7 @@ impl Coverage {
             needed.push(index);
             breathe().await;
         }
-        needed.sort_by_key(|index| (index.object.ends, index.object.id));
+        needed.cold_sort_by_key(|index| (index.object.ends, index.object.id));
         let uncovered = live
             .iter()
             .rev()
@@ -174,7 +175,7 @@ impl Coverage {
             }
             blocks.push(Arc::clone(meta));
         }
-        blocks.sort_unstable_by_key(|meta| meta.block_id);
+        blocks.cold_sort_by_key(|meta| meta.block_id);
         Some(Job::Build(blocks))
     }
 }

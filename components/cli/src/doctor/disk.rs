@@ -5,6 +5,8 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use vivace_sort::ColdSort;
+
 use crate::doctor::finding::{Finding, Severity, size};
 use crate::doctor::limits::{SLOW_SYNC, SLOW_SYNC_TAIL, SYNCING, SYNCS};
 use crate::doctor::needs::{DirectoryUse, Folder};
@@ -63,7 +65,7 @@ fn measure(path: &Path) -> io::Result<Measured> {
         file.sync_data()?;
         syncs.push(started.elapsed());
     }
-    syncs.sort_unstable();
+    syncs.cold_sort();
     let space = rustix::fs::fstatvfs(&file)?;
     Ok(Measured {
         syncs,

@@ -5,6 +5,8 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use vivace_sort::ColdSort;
+
 use super::report::Report;
 
 pub const STDIN: &str = "-";
@@ -78,6 +80,6 @@ fn entries(folder: &Path) -> io::Result<Vec<PathBuf>> {
             paths.push(entry.path());
         }
     }
-    paths.sort();
+    paths.cold_sort();
     Ok(paths)
 }

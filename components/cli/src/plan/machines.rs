@@ -2,6 +2,8 @@
 
 use std::cmp::Reverse;
 
+use vivace_sort::ColdSort;
+
 use crate::plan::cluster::ZONES;
 use crate::plan::deployment::Component;
 use crate::plan::workload::{Mode, Workload};
@@ -46,7 +48,7 @@ pub fn needed(load: &Workload, mode: Mode, all: &[Component]) -> Result<Option<u
 /// First fit, the largest processes first. Each kind has a number and a size, which fits on a machine.
 fn pack(size: [u64; 2], mut kinds: Vec<(u64, [u64; 2])>) -> u64 {
     let fitting = |free: [u64; 2], each: [u64; 2]| (free[0] / each[0]).min(free[1] / each[1]);
-    kinds.sort_by_key(|(_, each)| (fitting(size, *each), Reverse(*each)));
+    kinds.cold_sort_by_key(|(_, each)| (fitting(size, *each), Reverse(*each)));
     // The last ones are empty.
     let mut machines = vec![Alike {
         count: u64::MAX,
@@ -86,7 +88,7 @@ mod tests {
             };
             let mut kinds: Vec<_> = (0..5).map(|_| kind()).collect();
             let packed = pack(size, kinds.clone());
-            kinds.sort_by_key(|(_, each)| {
+            kinds.cold_sort_by_key(|(_, each)| {
                 ((size[0] / each[0]).min(size[1] / each[1]), Reverse(*each))
             });
             let mut machines: Vec<[u64; 2]> = Vec::new();

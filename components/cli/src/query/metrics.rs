@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use console::Style;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
+use vivace_sort::ColdSort;
 
 use super::arguments::{Range, View};
 use super::chart::{self, Axis, MARGIN, number};
@@ -153,7 +154,7 @@ fn sorted(series: &[Series], size: impl Fn(&Series) -> f64) -> Vec<(String, &Ser
         .iter()
         .map(|one| (size(one).max(f64::NEG_INFINITY), one.name(), one))
         .collect();
-    all.sort_by(|a, b| b.0.total_cmp(&a.0).then(a.1.cmp(&b.1)));
+    all.cold_sort_by(|a, b| b.0.total_cmp(&a.0).then(a.1.cmp(&b.1)));
     all.into_iter().map(|(_, name, one)| (name, one)).collect()
 }
 
@@ -164,7 +165,7 @@ fn axis(series: &[Series], range: Range) -> Axis {
         .flat_map(Series::points)
         .map(|(time, _)| time)
         .collect();
-    times.sort_unstable();
+    times.cold_sort();
     times.dedup();
     let [start, end] = [range.start, range.end].map(|seconds| seconds as i64 * 1_000);
     let step = times

@@ -4,6 +4,7 @@ use std::io::{self, Write};
 
 use serde::Deserialize;
 use serde_json::Value;
+use vivace_sort::ColdSort;
 
 use crate::table::{self, Column};
 use crate::text::{Screen, clean, count};
@@ -346,7 +347,7 @@ fn assignments(prefix: &str, attributes: &[Attribute]) -> Vec<String> {
         format!("{prefix}{} = {value}{rest}", one.key)
     };
     let mut lines: Vec<_> = attributes.iter().map(line).collect();
-    lines.sort();
+    lines.cold_sort();
     lines
 }
 

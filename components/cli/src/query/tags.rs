@@ -3,6 +3,7 @@
 use std::io::{self, Write};
 
 use vivace_protocol::tempopb::{SearchTagsV2Scope, TagValue};
+use vivace_sort::ColdSort;
 
 use crate::table;
 use crate::table::Column::{Text, Whole};
@@ -35,7 +36,7 @@ pub fn write_names(
                 .map(|name| vec![scope.name.clone(), identifier(&scope.name, name)]),
         );
     }
-    rows.sort();
+    rows.cold_sort();
     table::write(&[Whole("SCOPE"), Text("NAME")], rows, screen, out)
 }
 
@@ -45,7 +46,7 @@ pub fn write_values(values: &[TagValue], screen: Screen, out: &mut dyn Write) ->
         _ => 0.0,
     };
     let mut values: Vec<_> = values.iter().collect();
-    values.sort_by(|a, b| {
+    values.cold_sort_by(|a, b| {
         (a.r#type.cmp(&b.r#type))
             .then(number(a).total_cmp(&number(b)))
             .then(a.value.cmp(&b.value))

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use vivace_protocol::tempopb::{KeyValue, Span, Trace, Value};
+use vivace_sort::ColdSort;
 
 pub struct Tree<'t> {
     /// Each span once: parents before their children, siblings by start time.
@@ -45,7 +46,7 @@ impl<'t> Tree<'t> {
                     .map(row),
             );
         }
-        spans.sort_by_key(|row| (row.span.start_time_unix_nano, &row.span.span_id));
+        spans.cold_sort_by_key(|row| (row.span.start_time_unix_nano, &row.span.span_id));
         let by_id: HashMap<&[u8], usize> = spans
             .iter()
             .enumerate()

@@ -1,6 +1,7 @@
 //! Attribute values as text. It is not yet safe for a terminal.
 
 use vivace_protocol::tempopb::{AnyValue, KeyValue, Value};
+use vivace_sort::ColdSort;
 
 use crate::text::hex;
 
@@ -25,6 +26,6 @@ pub fn pairs<'a>(attributes: impl IntoIterator<Item = &'a KeyValue>) -> String {
     let pair =
         |attribute: &KeyValue| format!("{}={}", attribute.key, text(attribute.value.as_ref()));
     let mut pairs: Vec<_> = attributes.into_iter().map(pair).collect();
-    pairs.sort();
+    pairs.cold_sort();
     pairs.join(" ")
 }

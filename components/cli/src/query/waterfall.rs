@@ -6,6 +6,7 @@ use std::io::{self, Write};
 use console::Style;
 use unicode_width::UnicodeWidthStr;
 use vivace_protocol::tempopb::{KeyValue, Span, span_kind_name};
+use vivace_sort::ColdSort;
 
 use super::arguments::Trace;
 use super::tree::{Row, Tree};
@@ -256,7 +257,7 @@ fn details(row: &Row<'_>, axis: Axis) -> Vec<String> {
                 .iter()
                 .map(|one| format!("{scope}.{} = {}", one.key, text(one.value.as_ref()))),
         );
-        lines[from..].sort();
+        lines[from..].cold_sort();
     };
     list("span", &span.attributes);
     list("resource", row.resource);

@@ -8,6 +8,7 @@ use vivace_sampling::rates::{Outline, Round};
 use vivace_sampling::{
     Candidate, Explanation, Limiter, Mode, PolicySet, PolicyVote, Rules, Threshold, Verdict,
 };
+use vivace_sort::ColdSort;
 
 use crate::sampling::traces::{Trace, Traces};
 
@@ -87,7 +88,7 @@ pub struct Report {
 pub fn decide(set: &PolicySet, now: u64, traces: Traces, lists_traces: bool) -> Report {
     let (rules, mut voter) = (traces.rules, traces.voter);
     let mut all: Vec<(TraceId, Trace)> = traces.by_id.into_iter().collect();
-    all.sort_unstable_by_key(|(id, trace)| (trace.end, *id));
+    all.cold_sort_by_key(|(id, trace)| (trace.end, *id));
     let mut limiter = Limiter::new(&rules, 1.0);
     let mut report = Report::new(set, now, &limiter);
     report.traces = lists_traces.then(Vec::new);

@@ -1,6 +1,7 @@
 //! Reads a trace back in each way, and compares the result with what was written.
 
 use vivace_protocol::tempopb::{KeyValue, SearchResponse, Span, Trace, TraceByIdResponse};
+use vivace_sort::ColdSort;
 
 use super::probe::{MARKER, Probe};
 use crate::query::MetricsResponse;
@@ -149,7 +150,7 @@ impl Failure {
 
 /// Each span with its resource and its scope's name, in an order that storage does not change.
 fn spans(trace: Trace) -> Vec<(Span, Vec<KeyValue>, String)> {
-    let sort = |attributes: &mut Vec<KeyValue>| attributes.sort_by(|a, b| a.key.cmp(&b.key));
+    let sort = |attributes: &mut Vec<KeyValue>| attributes.cold_sort_by(|a, b| a.key.cmp(&b.key));
     let mut all = Vec::new();
     for group in trace.resource_spans {
         let mut resource = group.resource.unwrap_or_default().attributes;
@@ -163,7 +164,7 @@ fn spans(trace: Trace) -> Vec<(Span, Vec<KeyValue>, String)> {
             }
         }
     }
-    all.sort_by(|a, b| a.0.span_id.cmp(&b.0.span_id));
+    all.cold_sort_by(|a, b| a.0.span_id.cmp(&b.0.span_id));
     all
 }
 

@@ -6,6 +6,7 @@ use flume::RecvTimeoutError;
 use rdkafka::Offset;
 use rdkafka::consumer::Consumer as _;
 use rdkafka::error::KafkaResult;
+use vivace_sort::ColdSort;
 
 use crate::kafka_receiver::group::Client;
 use crate::kafka_receiver::limits::{LAG_INTERVAL, REQUEST_PAUSE, REQUEST_TIMEOUT};
@@ -60,7 +61,7 @@ fn subscribe(
             matching.map(str::to_owned).collect()
         }
     };
-    topics.sort();
+    topics.cold_sort();
     if subscribed.as_ref() == Some(&topics) {
         return Ok(());
     }

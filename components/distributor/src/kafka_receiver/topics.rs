@@ -4,6 +4,7 @@
 
 use regex::RegexSet;
 use vivace_config::blocks::kafka_receiver::KafkaTraces;
+use vivace_sort::ColdSort;
 
 pub enum Topics {
     Named(Vec<String>),
@@ -19,7 +20,7 @@ impl Topics {
     pub fn new(traces: &KafkaTraces) -> Result<Self, String> {
         if !traces.has_patterns() {
             let mut names = traces.topics.to_vec();
-            names.sort();
+            names.cold_sort();
             names.dedup();
             return Ok(Self::Named(names));
         }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use vivace_config::TenantLimits;
+use vivace_sort::ColdSort;
 use vivace_tenants::Dimension;
 
 pub const MISSING: &str = "__missing__";
@@ -31,7 +32,7 @@ impl Plan {
             }
         }
         let mut names: Vec<String> = usable.iter().map(|one| one.label.clone()).collect();
-        names.sort_unstable();
+        names.cold_sort();
         names.dedup();
         let dimensions = usable.into_iter().map(|dimension| {
             let index = names.partition_point(|name| *name < dimension.label);
@@ -42,7 +43,7 @@ impl Plan {
         let constants = constants.map(|(name, value)| (name.to_owned(), Some(value.to_owned())));
         let variables = names.into_iter().map(|name| (name, None));
         let mut labels: Vec<_> = variables.chain(constants).collect();
-        labels.sort_unstable();
+        labels.cold_sort();
         Self {
             limits,
             dimensions,

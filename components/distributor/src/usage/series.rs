@@ -14,6 +14,7 @@ use vivace_shards::http::{Methods, Route, TemplateError, response};
 use vivace_shards::metrics::counter_vec;
 use vivace_shards::time::{Instant, sleep};
 use vivace_shards::{breathe, side};
+use vivace_sort::ColdSort;
 
 use super::plan::{OVERFLOW, Plan};
 use crate::usage::limits::{PURGE_INTERVALS, SERIES_OVERHEAD, TENANTS, USAGE_BYTES};
@@ -159,7 +160,7 @@ impl Usage {
             let table = lock(&table);
             all.extend((table.iter()).map(|(labels, series)| (Arc::clone(labels), series.bytes)));
         }
-        all.sort_unstable();
+        all.cold_sort();
         let mut text = String::new();
         if !all.is_empty() {
             text = format!(

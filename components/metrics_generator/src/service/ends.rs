@@ -40,7 +40,7 @@ pub struct EndPoller {
 }
 
 impl EndPoller {
-    pub fn start<L: InputLog>(log: Rc<L>, partitions: Vec<u32>) -> Self {
+    pub fn start(log: Rc<dyn InputLog>, partitions: Vec<u32>) -> Self {
         let state = Rc::new(State::default());
         let own = Rc::clone(&state);
         Self {
@@ -64,7 +64,7 @@ impl EndPoller {
     }
 }
 
-async fn poll(log: &impl InputLog, partitions: &[u32], state: &State) {
+async fn poll(log: &dyn InputLog, partitions: &[u32], state: &State) {
     let mut backoff = RetryTimer::default();
     loop {
         let wall_ms = unix_ms();

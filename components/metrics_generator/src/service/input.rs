@@ -16,10 +16,10 @@ use super::unix_ms;
 use crate::limits::{ARRIVALS_AHEAD_MS, ARRIVALS_LATE_MS, FIRST_STEP_BACK, STALL_TIMEOUT};
 
 /// A partition that is read.
-pub struct Input<R> {
+pub struct Input {
     pub partition: u32,
     pub busy: PartitionBusy,
-    reader: R,
+    reader: Box<dyn InputReader>,
     /// The reader has to be opened again, at `expected`.
     must_reopen: bool,
     backoff: RetryTimer,
@@ -90,12 +90,8 @@ pub struct Start {
     pub newest: Option<Position>,
 }
 
-impl<R: InputReader> Input<R> {
-    pub fn open(
-        log: &impl InputLog<Reader = R>,
-        partition: u32,
-        start: &Start,
-    ) -> Result<Self, BoxError> {
+impl Input {
+    pub fn open(log: &dyn InputLog, partition: u32, start: &Start) -> Result<Self, BoxError> {
         let (mut commit, end) = (start.commit, start.end.unwrap_or(u64::MAX));
         let stale = start.newest.and_then(|own| own.stale_commit);
         let stale = stale.filter(|own| own.offset == commit.offset);
@@ -155,7 +151,7 @@ impl<R: InputReader> Input<R> {
     }
 
     /// Looks at the next record, if there is one. Errors are retried with backoff by later calls.
-    pub async fn look(&mut self, log: &impl InputLog<Reader = R>, metrics: &ReadingMetrics) {
+    pub async fn look(&mut self, log: &dyn InputLog, metrics: &ReadingMetrics) {
         while self.next.is_none() && self.backoff.remaining().is_zero() {
             let next = match self.fetch(log).await {
                 Ok(next) => next,
@@ -194,10 +190,7 @@ impl<R: InputReader> Input<R> {
         }
     }
 
-    async fn fetch(
-        &mut self,
-        log: &impl InputLog<Reader = R>,
-    ) -> Result<Option<(u64, Bytes)>, BoxError> {
+    async fn fetch(&mut self, log: &dyn InputLog) -> Result<Option<(u64, Bytes)>, BoxError> {
         if self.must_reopen {
             self.reader = log.read(self.partition, self.expected)?;
             self.must_reopen = false;
@@ -285,7 +278,7 @@ impl<R: InputReader> Input<R> {
         }
     }
 
-    pub fn set_end(&mut self, log: &impl InputLog<Reader = R>, end: u64, asked: PollStart) {
+    pub fn set_end(&mut self, log: &dyn InputLog, end: u64, asked: PollStart) {
         if let Some(mut start) = self.unchecked.filter(|start| end < start.commit.offset) {
             // The reader may be waiting beyond the end.
             start.end = Some(end);

@@ -1,9 +1,9 @@
 //! What the generator needs from outside.
 
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use vivace_config::TenantLimits;
 use vivace_config::blocks::tenant_limits::GeneratorLimits;
@@ -21,14 +21,13 @@ pub struct CountedOffset {
 }
 
 /// The ingest log, as one shard sees it.
+#[async_trait(?Send)]
 pub trait InputLog: 'static {
-    type Reader: InputReader;
-
     /// Offsets mean something together with it only. It may change while the process runs.
     fn id(&self) -> u64;
 
     /// A partition's name in the lag metrics. None: the lag is reported for another consumer group.
-    fn lag_label(partition: u32) -> Option<String> {
+    fn lag_label(&self, partition: u32) -> Option<String> {
         Some(partition.to_string())
     }
 
@@ -39,13 +38,13 @@ pub trait InputLog: 'static {
 
     /// Called before reading begins and before each collection. Acquires the partitions that other processes have released. False: another
     /// one has taken over a partition of this shard, which no longer has it, and what was counted since the last collection is void.
-    fn claim(&self) -> impl Future<Output = Result<bool, BoxError>> {
-        async { Ok(true) }
+    async fn claim(&self) -> Result<bool, BoxError> {
+        Ok(true)
     }
 
     /// Nothing more is counted: other processes may continue at the last commits.
-    fn release(&self) -> impl Future<Output = Result<(), BoxError>> {
-        async { Ok(()) }
+    async fn release(&self) -> Result<(), BoxError> {
+        Ok(())
     }
 
     /// Those of this shard.
@@ -58,25 +57,17 @@ pub trait InputLog: 'static {
     }
 
     /// The offset of the next record of each. Polled once a second; a reader has to reach it, also across a gap.
-    fn ends(
-        &self,
-        partitions: &[u32],
-    ) -> impl Future<Output = Result<BTreeMap<u32, u64>, BoxError>>;
+    async fn ends(&self, partitions: &[u32]) -> Result<BTreeMap<u32, u64>, BoxError>;
 
     /// Reads from an offset on, or from the oldest record if that is later.
-    fn read(&self, partition: u32, from: u64) -> Result<Self::Reader, BoxError>;
+    fn read(&self, partition: u32, from: u64) -> Result<Box<dyn InputReader>, BoxError>;
 
     /// The last commit of each. Those without one are missing.
-    fn committed(
-        &self,
-        partitions: &[u32],
-    ) -> impl Future<Output = Result<BTreeMap<u32, CountedOffset>, BoxError>>;
+    async fn committed(&self, partitions: &[u32])
+    -> Result<BTreeMap<u32, CountedOffset>, BoxError>;
 
     /// Remembers how far partitions are counted. After a truncation a commit is lower than the one before.
-    fn commit(
-        &self,
-        commits: &BTreeMap<u32, CountedOffset>,
-    ) -> impl Future<Output = Result<(), BoxError>>;
+    async fn commit(&self, commits: &BTreeMap<u32, CountedOffset>) -> Result<(), BoxError>;
 
     /// Nobody counts any more: no record is needed.
     fn let_go(&self, partitions: &[u32]);
@@ -84,9 +75,10 @@ pub trait InputLog: 'static {
 
 /// Reads a partition in order. Offsets may have gaps, and go back when the log is truncated or recreated: whatever is
 /// delivered after that is counted.
+#[async_trait(?Send)]
 pub trait InputReader: 'static {
     /// The next record and its offset; None if there is none at the moment. It is asked again later, also after an error.
-    fn next(&mut self) -> impl Future<Output = Result<Option<(u64, Bytes)>, BoxError>>;
+    async fn next(&mut self) -> Result<Option<(u64, Bytes)>, BoxError>;
 
     /// Offset of the record that comes next, if it is there. It may move without a record, in either direction.
     fn next_offset(&self) -> u64;

@@ -20,6 +20,7 @@ mod tenants;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use vivace_boxed::boxed;
 use vivace_shards::mailbox::{self, Receiver, Sender};
 use vivace_shards::shutdown::Signal;
 use vivace_shards::time::unix_nanos;
@@ -71,17 +72,18 @@ impl SharedGeneratorState {
 }
 
 /// Reads and counts the partitions of a shard, until the future is dropped. `most_bytes`: memory for the series of all shards.
-pub async fn read<L: InputLog>(
+#[boxed]
+pub async fn read(
     shared: &SharedGeneratorState,
     shard: usize,
-    log: L,
+    log: Rc<dyn InputLog>,
     common: GeneratorEnvironment,
     overrides: Rc<dyn OverridesSource>,
     most_bytes: u64,
 ) {
     if let Some(inbox) = shared.take(shard) {
         let reading = Reading {
-            log: Rc::new(log),
+            log,
             common: Rc::new(common),
             overrides,
             peers: Arc::clone(&shared.peers),

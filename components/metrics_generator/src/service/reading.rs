@@ -19,8 +19,8 @@ use super::tenants::{GeneratorEnvironment, Tenants};
 use crate::limits::{CLAIM_TIMEOUT, ENDS_TIMEOUT};
 
 /// The generators of a shard, and where they have read to.
-pub struct Reading<L: InputLog> {
-    pub log: Rc<L>,
+pub struct Reading {
+    pub log: Rc<dyn InputLog>,
     pub common: Rc<GeneratorEnvironment>,
     pub overrides: Rc<dyn OverridesSource>,
     pub peers: Arc<Peers>,
@@ -29,15 +29,15 @@ pub struct Reading<L: InputLog> {
     pub most_bytes: u64,
 }
 
-enum State<L: InputLog> {
+enum State {
     /// No tenant has a processor.
     Off,
     /// The log has not told where to begin yet.
     Starting(Arc<Begin>, RetryTimer),
-    Running(Box<Running<L>>),
+    Running(Box<Running>),
 }
 
-impl<L: InputLog> Reading<L> {
+impl Reading {
     /// Reads and counts as long as somebody asks for it.
     pub async fn run(self, inbox: Receiver<ShardRequest>) {
         let mut state = State::Off;
@@ -56,7 +56,7 @@ impl<L: InputLog> Reading<L> {
     }
 
     /// Returns the pause before there is more to do. None: not before the collector asks.
-    async fn work(&self, state: &mut State<L>) -> Option<Duration> {
+    async fn work(&self, state: &mut State) -> Option<Duration> {
         let (begin, backoff) = match state {
             State::Off => return None,
             State::Running(running) => return Some(running.step().await),
@@ -77,7 +77,7 @@ impl<L: InputLog> Reading<L> {
         Some(backoff.remaining())
     }
 
-    async fn answer(&self, state: &mut State<L>, ask: ShardRequest) {
+    async fn answer(&self, state: &mut State, ask: ShardRequest) {
         match ask {
             ShardRequest::Begin(begin) => *state = State::Starting(begin, RetryTimer::default()),
             ShardRequest::Take {
@@ -134,7 +134,7 @@ impl<L: InputLog> Reading<L> {
         matches!(claimed.inspect_err(failed), Ok(false))
     }
 
-    async fn begin(&self, begin: &Arc<Begin>) -> Result<Running<L>, BoxError> {
+    async fn begin(&self, begin: &Arc<Begin>) -> Result<Running, BoxError> {
         let pace = Pace::new(Arc::clone(&self.peers), self.shard);
         // Nothing is counted yet, so a partition that was lost voids nothing.
         while !self.log.claim().await? {}

@@ -23,9 +23,9 @@ use crate::limits::{ARRIVALS_LATE_MS, ENDS_TIMEOUT, EXPIRY_INTERVAL_MS, READ_PAU
 use crate::service_graphs::Watermark;
 
 /// What there is while some tenant has a processor.
-pub struct Running<L: InputLog> {
-    log: Rc<L>,
-    inputs: Vec<Input<L::Reader>>,
+pub struct Running {
+    log: Rc<dyn InputLog>,
+    inputs: Vec<Input>,
     ends: EndPoller,
     tenants: Tenants,
     pace: Pace,
@@ -41,8 +41,8 @@ pub struct Running<L: InputLog> {
     charge: Option<Charge>,
 }
 
-impl<L: InputLog> Running<L> {
-    pub fn new(log: Rc<L>, inputs: Vec<Input<L::Reader>>, tenants: Tenants, pace: Pace) -> Self {
+impl Running {
+    pub fn new(log: Rc<dyn InputLog>, inputs: Vec<Input>, tenants: Tenants, pace: Pace) -> Self {
         let metrics = ReadingMetrics::new();
         metrics.assigned(inputs.len());
         if inputs.is_empty() {
@@ -243,7 +243,7 @@ impl<L: InputLog> Running<L> {
             counted.rewound.extend(rewound.map(|to| (partition, to)));
             let (records, read_ms) = input.lag();
             let read_ms = read_ms.unwrap_or(self.began_ms);
-            if let Some(label) = L::lag_label(partition) {
+            if let Some(label) = self.log.lag_label(partition) {
                 self.metrics.lag(&label, records, read_ms);
             }
         }
@@ -289,10 +289,10 @@ impl<L: InputLog> Running<L> {
     }
 }
 
-impl<L: InputLog> Drop for Running<L> {
+impl Drop for Running {
     fn drop(&mut self) {
         for input in &self.inputs {
-            self.metrics.unassigned(L::lag_label(input.partition));
+            self.metrics.unassigned(self.log.lag_label(input.partition));
         }
     }
 }

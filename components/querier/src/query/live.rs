@@ -4,6 +4,7 @@ use std::ops::{ControlFlow, RangeInclusive};
 use std::pin::pin;
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use vivace_boxed::boxed;
 use vivace_columns::Chunk;
 use vivace_messages::LiveRun;
@@ -59,11 +60,11 @@ impl Querier {
     }
 
     /// Shows a visitor the batches of runs, until it has enough. A search begins with the newest, which are in memory.
-    pub(super) async fn walk_runs<V: Visitor>(
+    pub(super) async fn walk_runs(
         &self,
         (job, plan): (&QueryJob, &QueryPlan),
         runs: &[LiveRun],
-        visitor: &mut V,
+        visitor: &mut dyn Visitor,
         cost: &mut Cost,
     ) -> Result<(), Error> {
         let (is_search, window) = match &plan.kind {
@@ -129,12 +130,13 @@ pub(super) async fn candidates(
 }
 
 /// Remembers that a visitor has ended its walk.
-struct Watched<'v, V> {
-    visitor: &'v mut V,
+struct Watched<'v> {
+    visitor: &'v mut dyn Visitor,
     has_enough: bool,
 }
 
-impl<V: Visitor> Visitor for Watched<'_, V> {
+#[async_trait(?Send)]
+impl Visitor for Watched<'_> {
     async fn visit(&mut self, chunk: &mut dyn Chunk) -> Result<ControlFlow<()>, VisitError> {
         let flow = self.visitor.visit(chunk).await?;
         self.has_enough = flow.is_break();

@@ -6,6 +6,7 @@
 
 use std::ops::ControlFlow;
 
+use async_trait::async_trait;
 use vivace_columns::{Bitmap, Chunk, Column, Looked};
 use vivace_protocol::internal::{Cost, Mask};
 use vivace_shards::breathe;
@@ -25,6 +26,7 @@ pub(super) enum InPlace {
 }
 
 /// A visitor that can work on a stored chunk, under a mask.
+#[async_trait(?Send)]
 pub(super) trait Shortcut: Visitor {
     /// Evaluates nothing on other spans than `visible`: even an error would tell something about them. Called only if the query needs no
     /// whole traces, [`reads_own_values`], and leaves no trace to other jobs.
@@ -59,15 +61,16 @@ pub(super) fn reads_own_values(looked: &Looked) -> bool {
 }
 
 /// Stands between stored chunks and the visitor of a restricted reader.
-pub(super) struct Masked<'j, V> {
+pub(super) struct Masked<'j> {
     pub mask: &'j Mask,
     pub plan: &'j QueryPlan,
     pub looked: &'j Looked,
     pub has_shortcut: bool,
-    pub visitor: &'j mut V,
+    pub visitor: &'j mut dyn Shortcut,
 }
 
-impl<V: Shortcut> Visitor for Masked<'_, V> {
+#[async_trait(?Send)]
+impl Visitor for Masked<'_> {
     async fn visit(&mut self, chunk: &mut dyn Chunk) -> Result<ControlFlow<()>, VisitError> {
         let mut spans = self.mask.visible(chunk, breathe).await?;
         if self.has_shortcut && !spans.is_empty() {

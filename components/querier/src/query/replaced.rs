@@ -21,6 +21,7 @@ use vivace_block::{BlockMeta, Countable};
 use vivace_boxed::boxed;
 use vivace_model::{Identity, TraceId};
 use vivace_protocol::internal::{Cost, Gaps};
+use vivace_sort::ColdSort;
 
 use super::split::ids::all_chunks;
 use super::times::has_inverted_times;
@@ -74,7 +75,7 @@ struct Successors {
 
 impl Successors {
     fn among(mut blocks: Vec<Listed>) -> Self {
-        blocks.sort_by_key(|one| one.meta.end_time);
+        blocks.cold_sort_by_key(|one| one.meta.end_time);
         let compacted = blocks
             .iter()
             .filter(|one| one.meta.compaction_level > 0 && one.meta.origin.is_none());

@@ -3,6 +3,7 @@
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use vivace_block::BlockMeta;
 use vivace_block_reader::OpenBlock;
@@ -140,6 +141,7 @@ struct Results<'j> {
     traces: Vec<TraceResult>,
 }
 
+#[async_trait(?Send)]
 impl Visitor for Results<'_> {
     async fn visit(&mut self, chunk: &mut dyn Chunk) -> Result<ControlFlow<()>, VisitError> {
         chunk.load_trace_ids().await.map_err(VisitError::load)?;

@@ -185,12 +185,12 @@ impl Querier {
     }
 
     /// The one place where the chunks of a job meet its visitor. `present` gets those of [`LiveTraces::Named`] that the runs have.
-    async fn look<V: Shortcut>(
+    async fn look(
         &self,
         job: &QueryJob,
         (source, (runs, traces), present): (Source, LiveInput<'_>, &mut Vec<TraceId>),
         plan: &QueryPlan,
-        visitor: &mut V,
+        visitor: &mut dyn Shortcut,
         cost: &mut Cost,
     ) -> Result<(), Error> {
         // Whole traces are masked as they are gathered.
@@ -218,12 +218,12 @@ impl Querier {
         }
     }
 
-    async fn walk<V: Visitor>(
+    async fn walk(
         &self,
         job: &QueryJob,
         (source, runs): (Source, &[LiveRun]),
         plan: &QueryPlan,
-        visitor: &mut V,
+        visitor: &mut dyn Visitor,
         cost: &mut Cost,
     ) -> Result<(), Error> {
         let ranges = match &source {

@@ -3,6 +3,7 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use vivace_block::BlockMeta;
 use vivace_columns::{Bitmap, Chunk, Column, in_both, known_kind};
 use vivace_model::{Identity, TraceId};
@@ -42,6 +43,7 @@ struct Listing<'t> {
     memory: FoundMemory,
 }
 
+#[async_trait(?Send)]
 impl Visitor for Listing<'_> {
     fn only(&self) -> Option<&[TraceId]> {
         Some(self.traces)

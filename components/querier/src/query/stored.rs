@@ -8,6 +8,7 @@ use vivace_block::BlockMeta;
 use vivace_boxed::boxed;
 use vivace_columns::known_kind;
 use vivace_model::{Identity, SpanBatch, TraceId, View as Batch};
+use vivace_sort::ColdSort;
 
 use crate::Error;
 use crate::ObjectReadError;
@@ -85,7 +86,7 @@ impl Querier {
         let live = live.into_iter().map(|meta| (meta, 0));
         let marked = marked.into_iter().map(|meta| (meta, 1));
         let mut blocks: Vec<(Meta, usize)> = live.chain(marked).collect();
-        blocks.sort_by_key(|(meta, _)| std::cmp::Reverse(meta.end_time));
+        blocks.cold_sort_by_key(|(meta, _)| std::cmp::Reverse(meta.end_time));
         let newest = blocks.first().map(|(meta, _)| meta.end_time.timestamp());
         let mut late = match newest {
             Some(newest) => late_traces(batches, newest).await,

@@ -6,6 +6,7 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use chrono::DateTime;
 use vivace_block::BlockMeta;
 use vivace_columns::{Chunk, Column};
@@ -52,6 +53,7 @@ struct Times {
     end: u64,
 }
 
+#[async_trait(?Send)]
 impl Visitor for Times {
     async fn visit(&mut self, chunk: &mut dyn Chunk) -> Result<ControlFlow<()>, VisitError> {
         let columns = [Column::TraceStart, Column::TraceEnd];

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use vivace_block::BlockMeta;
 use vivace_model::{SpanBatch, TraceId};
 use vivace_protocol::internal::Source;
+use vivace_sort::ColdSort;
 
 use crate::limits::LIVE_UNIT_BYTES;
 
@@ -43,7 +44,7 @@ impl TenantView {
     ) -> Self {
         let mut blocks = blocks;
         blocks.retain(|meta| overlaps(meta, start, end));
-        blocks.sort_by_key(|meta| (std::cmp::Reverse(meta.end_time), meta.block_id));
+        blocks.cold_sort_by_key(|meta| (std::cmp::Reverse(meta.end_time), meta.block_id));
         Self {
             tenant,
             live: live.into(),

@@ -55,6 +55,7 @@ impl VisitError {
 }
 
 /// Looks at chunks.
+#[async_trait(?Send)]
 pub(crate) trait Visitor {
     /// The only traces that it looks for, ascending.
     fn only(&self) -> Option<&[TraceId]> {
@@ -96,10 +97,10 @@ fn is_too_wide_to_share(meta: &BlockMeta, open: &OpenBlock, group: usize) -> boo
 
 impl Querier {
     /// Shows a visitor some live batches, until it has enough.
-    pub(crate) async fn walk_live<V: Visitor>(
+    pub(crate) async fn walk_live(
         &self,
         batches: &[SpanBatch],
-        visitor: &mut V,
+        visitor: &mut dyn Visitor,
         cost: &mut Cost,
     ) -> Result<(), Error> {
         for batch in batches {
@@ -119,12 +120,12 @@ impl Querier {
     }
 
     /// Shows a visitor the chunks of a block, or of part number `part` of `parts`, until it has enough.
-    pub(crate) async fn walk_block<V: Visitor>(
+    pub(crate) async fn walk_block(
         &self,
         tenant: &Arc<str>,
         meta: &Arc<BlockMeta>,
         part: (u32, u32),
-        visitor: &mut V,
+        visitor: &mut dyn Visitor,
         cost: &mut Cost,
     ) -> Result<(), Error> {
         self.walk_candidates(tenant, meta, (part, &Candidates::default()), visitor, cost)
@@ -132,12 +133,12 @@ impl Querier {
     }
 
     /// The same without the chunks that have no candidate rows.
-    pub(super) async fn walk_candidates<V: Visitor>(
+    pub(super) async fn walk_candidates(
         &self,
         tenant: &Arc<str>,
         meta: &Arc<BlockMeta>,
         part: ((u32, u32), &Candidates<'_>),
-        visitor: &mut V,
+        visitor: &mut dyn Visitor,
         cost: &mut Cost,
     ) -> Result<(), Error> {
         let mut rows = self.rows(tenant, meta);
@@ -151,13 +152,13 @@ impl Querier {
         self.judged(meta, outcome).await
     }
 
-    async fn walk_rows<V: Visitor>(
+    async fn walk_rows(
         &self,
         tenant: &Arc<str>,
         meta: &Arc<BlockMeta>,
         (part, candidates): ((u32, u32), &Candidates<'_>),
         rows: &DataRanges<'_>,
-        visitor: &mut V,
+        visitor: &mut dyn Visitor,
         cost: &mut Cost,
     ) -> Result<(), Error> {
         let open = self.open_block(tenant, meta, rows).await?;
@@ -192,12 +193,12 @@ impl Querier {
     }
 
     /// Shows a visitor only the probes of the first chunk in a part of a block.
-    pub(super) async fn probe<V: Visitor>(
+    pub(super) async fn probe(
         &self,
         tenant: &Arc<str>,
         meta: &Arc<BlockMeta>,
         (part, candidates): ((u32, u32), &Candidates<'_>),
-        visitor: &mut V,
+        visitor: &mut dyn Visitor,
         cost: &mut Cost,
     ) -> Result<ControlFlow<()>, Error> {
         let rows = self.rows(tenant, meta);
@@ -226,12 +227,12 @@ impl Querier {
         self.judged(meta, outcome).await
     }
 
-    async fn probe_chunk<V: Visitor>(
+    async fn probe_chunk(
         &self,
         rows: &DataRanges<'_>,
         open: &Arc<OpenBlock>,
         (group, range): (usize, &Range<u32>),
-        visitor: &mut V,
+        visitor: &mut dyn Visitor,
         cost: &mut Cost,
     ) -> Result<ControlFlow<()>, Error> {
         while let Some(spans) = visitor.next_probe(spans_in(open, group, range)) {
@@ -250,13 +251,13 @@ impl Querier {
     }
 
     /// Shows a visitor any rows of a row group as one chunk. What is decoded is cached for exactly these rows.
-    pub(crate) async fn walk_range<V: Visitor>(
+    pub(crate) async fn walk_range(
         &self,
         tenant: &Arc<str>,
         meta: &Arc<BlockMeta>,
         group: usize,
         range: Range<u32>,
-        visitor: &mut V,
+        visitor: &mut dyn Visitor,
         cost: &mut Cost,
     ) -> Result<ControlFlow<()>, Error> {
         let mut rows = self.rows(tenant, meta);
@@ -273,12 +274,12 @@ impl Querier {
         self.judged(meta, outcome).await
     }
 
-    async fn visit_rows<V: Visitor>(
+    async fn visit_rows(
         &self,
         rows: &DataRanges<'_>,
         open: &Arc<OpenBlock>,
         (group, range): (usize, Range<u32>),
-        visitor: &mut V,
+        visitor: &mut dyn Visitor,
         cost: &mut Cost,
     ) -> Result<ControlFlow<()>, Error> {
         let meta = rows.meta;

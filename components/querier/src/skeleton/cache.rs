@@ -11,6 +11,7 @@ use vivace_shards::memory::{self, Charge};
 use vivace_shards::time::{Instant, sleep};
 use vivace_shards::{Class, spawn};
 use vivace_skeleton::Skeleton;
+use vivace_sort::ColdSort;
 
 use crate::cache::QuerierCaches;
 use crate::lookup::Querier;
@@ -110,7 +111,9 @@ impl SkeletonBuild {
         self.is_kept = true;
         let mut state = self.caches.skeletons.state();
         let (mut bytes, mut count) = (built.memory.bytes(), 1);
-        state.entries.sort_by_key(|one| std::cmp::Reverse(one.used));
+        state
+            .entries
+            .cold_sort_by_key(|one| std::cmp::Reverse(one.used));
         state.entries.retain_mut(|one| {
             let Some(other) = &one.built else {
                 if one.is_of(&self.callers, self.trace) {

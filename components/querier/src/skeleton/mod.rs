@@ -9,6 +9,7 @@ use std::sync::Arc;
 use vivace_block::{BlockMeta, Countable};
 use vivace_boxed::boxed;
 use vivace_protocol::internal::{BlockLookup, Cost};
+use vivace_sort::ColdSort;
 
 pub(crate) use self::cache::SkeletonCache;
 pub use self::cache::{BuiltSkeleton, Place, SkeletonBuild};
@@ -31,7 +32,7 @@ impl Querier {
         let (ids, mut cost) = ([lookup.trace_id], Cost::default());
         let found = self.blocks_with(tenant, &all, &ids, &mut cost).await?;
         let mut found: Vec<_> = found.iter().map(|(at, _)| Arc::clone(&all[*at])).collect();
-        found.sort_unstable_by_key(|meta| meta.block_id);
+        found.cold_sort_by_key(|meta| meta.block_id);
         Ok(found)
     }
 }

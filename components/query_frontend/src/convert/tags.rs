@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use vivace_columns::Level;
 use vivace_engine::Tag;
 use vivace_protocol::tempopb::{MetadataMetrics, SearchTagsV2Scope, TagValue};
+use vivace_sort::ColdSort;
 
 use crate::run::Progress;
 
@@ -61,7 +62,7 @@ pub fn scopes(
             }),
         }
     }
-    scopes.sort_by(|one, other| one.name.cmp(&other.name));
+    scopes.cold_sort_by(|one, other| one.name.cmp(&other.name));
     if with_intrinsics {
         scopes.push(SearchTagsV2Scope {
             name: "intrinsic".to_owned(),

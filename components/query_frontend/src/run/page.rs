@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use vivace_engine::{AnswerOptions, Order, SortPosition, TraceResult};
 use vivace_model::TraceId;
 use vivace_shards::breathe;
+use vivace_sort::ColdSort;
 
 use super::held::merge;
 use crate::limits::{COMPLETE_AT_ONCE, PARTS_GROW, PARTS_MORE, PARTS_MOST};
@@ -185,7 +186,7 @@ impl Page {
         if let Some(known) = known.and_then(|place| self.whole.remove(&place)) {
             new.found_at = new.found_at.min(known.found_at);
             new.tenants.extend(known.tenants);
-            new.tenants.sort_unstable();
+            new.tenants.cold_sort();
             merge(&mut new.result, known.result);
         }
         let place = new.result.place(self.order);

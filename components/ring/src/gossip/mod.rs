@@ -20,6 +20,7 @@ use vivace_config::blocks::memberlist::Memberlist;
 use vivace_shards::SharedThrottle;
 use vivace_shards::rand::below;
 use vivace_shards::time::unix_nanos;
+use vivace_sort::ColdSort;
 
 use crate::address;
 use crate::desc::Desc;
@@ -151,7 +152,7 @@ impl Gossip {
     pub fn members(&self) -> Vec<Member> {
         let mut members = self.members.borrow().clone();
         members.push(self.me.clone());
-        members.sort_by(|a, b| (&a.name, a.address).cmp(&(&b.name, b.address)));
+        members.cold_sort_by(|a, b| (&a.name, a.address).cmp(&(&b.name, b.address)));
         members
     }
 

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use futures_util::future::join_all;
 use vivace_shards::dns::{Address, Resolver};
+use vivace_sort::ColdSort;
 
 use crate::error::Error;
 
@@ -47,7 +48,7 @@ impl Seeds {
                 Err(error) => failures.push(error.to_string()),
             }
         }
-        found.sort_unstable();
+        found.cold_sort();
         found.dedup();
         (found, failures)
     }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use vivace_model::{Partitions, TraceId};
 use vivace_shards::BoxError;
 use vivace_shards::time::unix_nanos;
+use vivace_sort::ColdSort;
 use vivace_storage::Storage;
 
 use crate::limits::{FORMER_COUNT_RETENTION, FORMER_COUNTS};
@@ -68,7 +69,7 @@ impl Counts {
         let mut former: Vec<_> = former
             .filter(|(until, count)| *until > now && ![0, current].contains(count))
             .collect();
-        former.sort_unstable();
+        former.cold_sort();
         let newest = former.into_iter().rev().take(FORMER_COUNTS);
         let newest = newest.map(|(until, count)| (count, Some(until)));
         Self(newest.chain([(current, None)]).collect())

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::atomic::Ordering::Release;
 
+use async_trait::async_trait;
 use vivace_config::Config;
 use vivace_follower::Retrier;
 use vivace_ingest_log::{self as log, Handle, LogService};
@@ -157,7 +158,7 @@ impl EmbeddedLogs {
                 .sessions
                 .borrow_mut()
                 .push(spawn(Class::Ingest, async move {
-                    let outcome = Session::new(&own, &partition, logs, marks)
+                    let outcome = Session::new(&own, &partition, Box::new(logs), marks)
                         .run(last, &own.stop)
                         .await;
                     debug_assert!(outcome.is_ok(), "an embedded log has no other writer");
@@ -201,6 +202,7 @@ impl OfPartition {
     }
 }
 
+#[async_trait(?Send)]
 impl Logs for OfPartition {
     async fn end(&self) -> Option<u64> {
         self.adaptive.end_offset(self.number).ok()

@@ -7,6 +7,7 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use futures_util::future::{Either, join, select};
 use vivace_ingest_log::IngestLogReader;
 use vivace_sampler::limits::STEP_BYTES;
@@ -30,6 +31,7 @@ use crate::recent::{Next, RecentStore};
 use crate::topic::Adoptions;
 
 /// What differs between embedded logs and Kafka's topics.
+#[async_trait(?Send)]
 pub trait Logs {
     /// The end of the adaptive log, no older than the call. None: it did not tell.
     async fn end(&self) -> Option<u64>;
@@ -135,10 +137,10 @@ impl Wall {
     }
 }
 
-pub struct Session<'s, L> {
+pub struct Session<'s> {
     context: &'s Context,
     partition: &'s Partition,
-    logs: L,
+    logs: Box<dyn Logs + 's>,
     marks: Marks,
     wall: Wall,
     reader: Option<IngestLogReader>,
@@ -155,8 +157,13 @@ pub struct Session<'s, L> {
     charge: Charge,
 }
 
-impl<'s, L: Logs> Session<'s, L> {
-    pub fn new(context: &'s Context, partition: &'s Partition, logs: L, marks: Marks) -> Self {
+impl<'s> Session<'s> {
+    pub fn new(
+        context: &'s Context,
+        partition: &'s Partition,
+        logs: Box<dyn Logs + 's>,
+        marks: Marks,
+    ) -> Self {
         Self {
             context,
             partition,

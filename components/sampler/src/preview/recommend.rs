@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 use vivace_sampling::operations::quoted;
 use vivace_sampling::{Code, Mode, Policy, PolicySet, default_policies};
+use vivace_sort::ColdSort;
 
 use super::profile::Root;
 use super::report::{PolicyReport, PreviewReport};
@@ -252,7 +253,7 @@ impl Facts<'_> {
         }
         let mut services = Vec::from_iter(services);
         services.retain(|(_, durations)| durations.len() as u64 >= CONCLUSIVE_TRACES);
-        services.sort_by_key(|(_, durations)| std::cmp::Reverse(durations.len()));
+        services.cold_sort_by_key(|(_, durations)| std::cmp::Reverse(durations.len()));
         services.truncate(RECOMMENDED_CONDITIONS);
         let thresholds = services.into_iter().map(|(service, mut durations)| {
             let rank = (durations.len() * 99).div_ceil(100) - 1;
@@ -264,7 +265,7 @@ impl Facts<'_> {
         let message = format!(
             "Keep traces that take over {SLOW_FACTOR} times the 99th percentile of their root service, such as {millis} ms for {busiest}."
         );
-        thresholds.sort_unstable();
+        thresholds.cold_sort();
         let filter = |(service, millis): (&str, u64)| {
             let service = quoted(service);
             format!("{{ trace:rootService = {service} && trace:duration > {millis}ms }}")
@@ -287,7 +288,7 @@ impl Facts<'_> {
             }
         }
         let mut probes = Vec::from_iter(probes.into_iter().filter(|(_, count)| *count > 0));
-        probes.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
+        probes.cold_sort_by_key(|(_, count)| std::cmp::Reverse(*count));
         probes.truncate(RECOMMENDED_CONDITIONS);
         let count: u64 = probes.iter().map(|(_, count)| count).sum();
         let share = count as f64 / self.report.evaluated_traces.max(1) as f64;

@@ -8,6 +8,7 @@ use chrono::{DateTime, Utc};
 use uuid::Uuid;
 use vivace_block::dedicated::DedicatedColumn;
 use vivace_block::{BlockMeta, TraceIndexObject};
+use vivace_sort::ColdSort;
 
 use super::now;
 
@@ -37,9 +38,9 @@ fn order(meta: &BlockMeta) -> (Reverse<DateTime<Utc>>, Uuid) {
 
 impl TenantBlocks {
     pub(crate) fn new(mut live: Vec<Arc<BlockMeta>>, mut compacted: Vec<CompactedBlock>) -> Self {
-        live.sort_unstable_by_key(|meta| order(meta));
+        live.cold_sort_by_key(|meta| order(meta));
         live.dedup_by_key(|meta| meta.block_id);
-        compacted.sort_unstable_by_key(|block| order(&block.meta));
+        compacted.cold_sort_by_key(|block| order(&block.meta));
         compacted.dedup_by_key(|block| block.meta.block_id);
         let mut blocks = Self {
             live,

@@ -10,6 +10,7 @@ use uuid::Uuid;
 use vivace_block::keys::{self, BlockObject};
 use vivace_block::{BlockMeta, TraceIndexObject};
 use vivace_boxed::boxed;
+use vivace_sort::ColdSort;
 
 use crate::blocklist::now;
 use crate::error::Error;
@@ -56,11 +57,11 @@ impl BlockIds {
     }
 
     pub(crate) fn sorted(mut self) -> Self {
-        self.trace_indexes.sort_unstable();
-        self.live.sort_unstable();
-        self.compacted.sort_unstable();
-        self.fresh.sort_unstable();
-        self.written.sort_unstable();
+        self.trace_indexes.cold_sort();
+        self.live.cold_sort();
+        self.compacted.cold_sort();
+        self.fresh.cold_sort();
+        self.written.cold_sort();
         self
     }
 }

@@ -4,6 +4,8 @@ use std::fs::{self, DirEntry};
 use std::io;
 use std::path::Path;
 
+use vivace_sort::ColdSort;
+
 use super::files::{UNFINISHED, head, info, is_absent};
 use crate::info::{ObjectInfo, Objects};
 
@@ -23,7 +25,7 @@ fn entries(path: &Path, with_unfinished: bool) -> io::Result<Vec<(String, DirEnt
             found.push((name, entry));
         }
     }
-    found.sort_by(|a, b| a.0.cmp(&b.0));
+    found.cold_sort_by(|a, b| a.0.cmp(&b.0));
     Ok(found)
 }
 
@@ -78,7 +80,7 @@ pub(super) fn walk(path: &Path, base: &str, with_unfinished: bool) -> io::Result
             }
         }
     }
-    objects.sort_by(|a, b| a.0.cmp(&b.0));
+    objects.cold_sort_by(|a, b| a.0.cmp(&b.0));
     Ok(objects)
 }
 

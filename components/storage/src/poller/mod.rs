@@ -32,6 +32,7 @@ use vivace_boxed::boxed;
 use vivace_config::blocks::storage::TraceStorage;
 use vivace_limits::Backoff;
 use vivace_shards::{rand, time};
+use vivace_sort::ColdSort;
 
 use crate::blocklist::{self, Blocklist, Poll};
 use crate::error::Error;
@@ -275,7 +276,7 @@ impl Poller {
         if let Some(error) = beyond {
             return Err(error);
         }
-        failed.sort_unstable();
+        failed.cold_sort();
         let missing = tenants.split_off(listed);
         // Those that are not confirmed to be gone stay as they are.
         tenants.extend(
@@ -283,7 +284,7 @@ impl Poller {
                 .into_iter()
                 .filter(|one| failed.binary_search(one).is_ok()),
         );
-        tenants.sort_unstable();
+        tenants.cold_sort();
         self.list.end_poll(poll, &tenants, commits.clone());
         self.last_poll.set(Some(LastPoll {
             began,

@@ -12,6 +12,7 @@ use uuid::Uuid;
 use vivace_block::Commits;
 use vivace_shards::time::{Instant, timeout, unix_nanos};
 use vivace_shards::{BoxError, side};
+use vivace_sort::ColdSort;
 
 use super::Poller;
 use super::fresh::Fresh;
@@ -61,7 +62,7 @@ impl Adopted {
     /// In order: its tenants, and those that the reader knows beside them.
     pub fn tenants_with(&self, known: &[String]) -> Vec<String> {
         let mut all: Vec<String> = self.tenants.borrow().keys().chain(known).cloned().collect();
-        all.sort_unstable();
+        all.cold_sort();
         all.dedup();
         all
     }

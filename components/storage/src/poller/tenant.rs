@@ -6,6 +6,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 use vivace_block::BlockMeta;
 use vivace_block::keys::BlockObject;
+use vivace_sort::ColdSort;
 
 use super::Poller;
 use super::fresh::Fresh;
@@ -118,7 +119,7 @@ impl Poller {
             trace_indexes,
         } = ids;
         written.extend(&fresh);
-        written.sort_unstable();
+        written.cold_sort();
         let fresh = Fresh::of(fresh, &live_ids, &compacted_ids);
         let (mut live, mut compacted) = (Vec::new(), Vec::new());
         let (mut unknown_live, mut unknown_compacted) = (Vec::new(), Vec::new());
@@ -220,7 +221,7 @@ fn note_unreadable(
     }
     let replaced = blocks.replaced();
     unreadable.retain(|(block, _)| !replaced.contains(block));
-    unreadable.sort_unstable_by_key(|(block, _)| *block);
+    unreadable.cold_sort_by_key(|(block, _)| *block);
     for (block, error) in unreadable {
         if before.unreadable.binary_search(&block).is_err() {
             tracing::error!(tenant, %block, %error, "failed to read the meta of a block; skipping the block until its meta is repaired or its folder is deleted");

@@ -3,6 +3,7 @@
 use uuid::Uuid;
 use vivace_block::dedicated::DedicatedColumn;
 use vivace_block::{BlockMeta, Format};
+use vivace_sort::ColdSort;
 
 use crate::compactor::error::Error;
 
@@ -12,7 +13,7 @@ const NAMESPACE: Uuid = Uuid::from_u128(0x6e0f_2f0e_9b1c_5c1d_8f4e_7a5d_3c2b_1a0
 /// The id of the block that takes the place of others. A job that is done again makes the same block.
 pub fn output_id(tenant: &str, inputs: &[Uuid], purpose: &str) -> Uuid {
     let mut inputs = inputs.to_vec();
-    inputs.sort_unstable();
+    inputs.cold_sort();
     let mut name = Vec::with_capacity(inputs.len() * 16 + tenant.len() + purpose.len() + 2);
     for input in inputs {
         name.extend_from_slice(input.as_bytes());

@@ -4,6 +4,7 @@ use vivace_block_reader::{Group, Stretch};
 use vivace_boxed::boxed;
 use vivace_model::TraceId;
 use vivace_pause::{Pacer, Pause};
+use vivace_sort::ColdSort;
 
 use super::Layout;
 use super::group::{CopiedGroup, Early, slots_of};
@@ -170,7 +171,7 @@ impl<'w> BlockCopier<'w> {
                 group.take(&mut end, &mut chunks).await?;
             }
         }
-        chunks.sort_by_key(|chunk| chunk.leaf);
+        chunks.cold_sort_by_key(|chunk| chunk.leaf);
         self.file.end_row_group(chunks, last, pause).await
     }
 

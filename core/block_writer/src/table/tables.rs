@@ -6,6 +6,7 @@ use vivace_block::nested::Nested;
 use vivace_block::schema::{Column, Schema};
 use vivace_model::TraceId;
 use vivace_pause::Pacer;
+use vivace_sort::ColdSort;
 
 use super::estimate::Estimate;
 use super::resources::Resources;
@@ -243,7 +244,7 @@ impl<'b> Tables<'b> {
         self.resources.take(end, &mut chunks).await?;
         self.scopes.take(end, &mut chunks).await?;
         self.spans.take(end, &mut chunks).await?;
-        chunks.sort_by_key(|chunk| chunk.leaf);
+        chunks.cold_sort_by_key(|chunk| chunk.leaf);
         Ok(chunks)
     }
 }

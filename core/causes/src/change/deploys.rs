@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use vivace_sort::ColdSort;
 
 use super::Coverage;
 use crate::limits::{DEPLOYS, MIN_TRACES};
@@ -57,7 +58,7 @@ pub(super) fn around(timelines: &[(Summary, Coverage)], time: u64) -> Vec<Deploy
             .into_iter()
             .filter(|(version, first)| !version.name.is_empty() && near.contains(&first.0)),
     );
-    new.sort_by_key(|(_, first)| first.0.abs_diff(time));
+    new.cold_sort_by_key(|(_, first)| first.0.abs_diff(time));
     let new = new.into_iter().filter(|(version, first)| {
         all().any(|timeline| had_traces(timeline, &version.service, first.0))
     });

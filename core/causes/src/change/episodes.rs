@@ -1,5 +1,7 @@
 //! Groups the rises of all operations by their times. One fault raises every operation above it.
 
+use vivace_sort::ColdSort;
+
 use super::search::Sign;
 use super::{Coverage, Period, Signal};
 use crate::impact::{MINOR_ERRORS, MINOR_SHARE, MINOR_WAIT};
@@ -117,7 +119,7 @@ pub(super) fn shared_borders(one: &Sign<'_>, other: &Sign<'_>) -> [bool; 2] {
 
 /// Returns the episodes, brief ones last.
 pub(super) fn group(mut signs: Vec<Sign<'_>>) -> Vec<Episode<'_>> {
-    signs.sort_by(|a, b| {
+    signs.cold_sort_by(|a, b| {
         (a.is_brief, a.uncertainty)
             .cmp(&(b.is_brief, b.uncertainty))
             .then(b.likelihood.total_cmp(&a.likelihood))

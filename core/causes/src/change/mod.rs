@@ -12,6 +12,8 @@ mod track;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use vivace_sort::ColdSort;
+
 pub use self::deploys::Deploy;
 use self::episodes::Episode;
 pub use self::report::{ChangeReport, Signal};
@@ -130,7 +132,7 @@ pub fn find_changes(timelines: &[(Summary, Coverage)]) -> Changes {
     let mut newest_first = Vec::from_iter(&searched.episodes);
     // A mere pause is left out of the comparisons, but not reported.
     newest_first.retain(|episode| 3 * episode.period().seconds() >= search::least_seconds(data));
-    newest_first.sort_by_key(|episode| Reverse(episode.period()));
+    newest_first.cold_sort_by_key(|episode| Reverse(episode.period()));
     let mut latest: Vec<(&Episode<'_>, Vec<Period>)> = Vec::new();
     for episode in newest_first {
         match latest
@@ -298,7 +300,7 @@ impl Changes {
     pub fn candidates(&self, nearest: Option<u64>) -> Vec<usize> {
         let mut all = Vec::from_iter(0..self.0.len());
         match nearest {
-            Some(time) => all.sort_by_key(|at| self.0[*at].report.changed_at.abs_diff(time)),
+            Some(time) => all.cold_sort_by_key(|at| self.0[*at].report.changed_at.abs_diff(time)),
             None => all.dedup_by(|next, last| {
                 self.0[*next].report.minor && self.0[*next].urgency == self.0[*last].urgency
             }),
@@ -327,7 +329,7 @@ impl Changes {
         };
         change
             .deploys
-            .sort_by_key(|deploy| place(deploy).unwrap_or(usize::MAX));
+            .cold_sort_by_key(|deploy| place(deploy).unwrap_or(usize::MAX));
         let first = &ranking.causes[0];
         let has_part = |deploy: &&Deploy| {
             deploy.service == first.service

@@ -3,6 +3,8 @@
 use std::f64::consts::LN_2;
 use std::ops::Range;
 
+use vivace_sort::ColdSort;
+
 use super::segments::median;
 use super::track::{LEAST_TRACES, Totals, Track};
 use super::{Period, Signal};
@@ -150,7 +152,7 @@ impl Track {
                 && 4 * self.duration(rise.stretch.clone()) >= self.least_seconds
         };
         let mut large = Vec::from_iter(rises.iter().filter(is_large).cloned());
-        large.sort_by_key(|rise| rise.stretch.start);
+        large.cold_sort_by_key(|rise| rise.stretch.start);
         for chain in large.chunk_by(|one, next| lull(one, next) <= 3 * self.least_seconds) {
             let [first, _, .., last] = chain else {
                 continue;

@@ -2,6 +2,8 @@
 
 use std::ops::Range;
 
+use vivace_sort::ColdSort;
+
 use super::Signal;
 use super::track::{LEAST_TRACES, Totals, Track};
 
@@ -86,7 +88,7 @@ impl Track {
         let mut borders = vec![0, self.len()];
         let mut splits = Vec::from_iter(self.best_split(signal, 0..self.len()));
         for _ in 0..SPLITS {
-            splits.sort_by(|a, b| a.gain.total_cmp(&b.gain));
+            splits.cold_sort_by(|a, b| a.gain.total_cmp(&b.gain));
             let Some(Split { segment, inner, .. }) = splits.pop() else {
                 break;
             };
@@ -98,7 +100,7 @@ impl Track {
                     .filter_map(|part| self.best_split(signal, part)),
             );
         }
-        borders.sort_unstable();
+        borders.cold_sort();
         borders.dedup();
         // Each was found before its neighbors were known.
         for at in 1..borders.len() - 1 {

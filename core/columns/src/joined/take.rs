@@ -5,6 +5,7 @@ use std::cell::RefCell;
 use vivace_boxed::boxed;
 use vivace_model::TraceId;
 use vivace_pause::Pause;
+use vivace_sort::ColdSort;
 use vivace_traceql::Intrinsic;
 
 use super::chunk::JoinedChunk;
@@ -91,7 +92,7 @@ impl<'i> Joining<'i> {
         looked.columns.retain(|column| {
             column.level() != Level::Trace && needs(column).is_none() && !OF_SPANS.contains(column)
         });
-        looked.columns.sort_unstable();
+        looked.columns.cold_sort();
         looked.columns.dedup();
         let taken = RefCell::new(Taken {
             columns: looked

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use vivace_sort::ColdSort;
 use vivace_traceql::Static;
 
 use super::{NANOS, Table, row_exemplar};
@@ -194,7 +195,7 @@ fn interpolate(
     let windows =
         windows.filter_map(|(number, window)| Some((bounds.get(usize::from(number))?, window)));
     let mut windows: Vec<_> = windows.collect();
-    windows.sort_by(|a, b| a.0.value.total_cmp(&b.0.value));
+    windows.cold_sort_by(|a, b| a.0.value.total_cmp(&b.0.value));
     let mut counts = vec![(&bounds[0], 0.0); windows.len()];
     for interval in buckets.intervals() {
         let mut filled = 0;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use foldhash::fast::RandomState;
 use hashbrown::HashMap;
+use vivace_sort::ColdSort;
 use vivace_traceql::{MetricsFunction, Static};
 
 use crate::accumulate::{Count, Points, Slot, Window};
@@ -50,7 +51,7 @@ impl MetricsPlan {
             false => self.rows(&self.root, partials, &mut cut),
         };
         rows.retain(Row::is_present);
-        rows.sort_by(|a, b| answer_order(&a.labels, &b.labels));
+        rows.cold_sort_by(|a, b| answer_order(&a.labels, &b.labels));
         let max = self.request.max_series;
         if max > 0 && rows.len() > max as usize {
             cut.0 = true;

@@ -1,5 +1,6 @@
 //! The policy types that are a condition and nothing else.
 
+use vivace_sort::ColdSort;
 use vivace_traceql::{Compare, Expr, Field, Intrinsic, Scope, Static, Status};
 
 use super::policy::Typed;
@@ -98,7 +99,7 @@ fn status_code(body: &Node<'_>) -> Option<Expr> {
             .and_then(|_| node.word(&words))
     };
     let mut codes: Vec<Status> = codes.iter().filter_map(code).collect();
-    codes.sort();
+    codes.cold_sort();
     codes.dedup();
     let status = Field::Intrinsic(Intrinsic::Status);
     let is = |code| compare(&status, Compare::Equal, Static::Status(code));

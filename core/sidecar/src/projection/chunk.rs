@@ -10,6 +10,7 @@ use vivace_columns::{
     ServiceStats, Shape, SpanOrder, Strings,
 };
 use vivace_model::TraceId;
+use vivace_sort::ColdSort;
 use vivace_traceql::{Field, Scope};
 
 use super::head::SpanPage;
@@ -386,7 +387,7 @@ impl Chunk for ProjectionChunk<'_> {
                 _ => None,
             });
         let mut keys: Vec<&str> = keys.collect();
-        keys.sort_unstable();
+        keys.cold_sort();
         keys.into_iter()
             .map(|key| Field::attribute(scope, key))
             .collect()

@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use vivace_boxed::boxed;
 use vivace_columns::{Chunk, Column, Level, LoadError, Looked};
+use vivace_sort::ColdSort;
 
 use super::column::Entry;
 use super::name::{BUILT_IN, Name};
@@ -122,7 +123,7 @@ pub async fn verify(
         bytes,
         is_partial: false,
     });
-    sizes.sort_by(|a, b| a.name.cmp(&b.name));
+    sizes.cold_sort_by(|a, b| a.name.cmp(&b.name));
     Ok(sizes)
 }
 

@@ -8,6 +8,7 @@ use vivace_block_reader::{OpenBlock, Ranges};
 use vivace_columns::{CellKind, Chunk, Column, Level, LoadError, Strings, elements_of, spans_in};
 use vivace_engine::{Tag, number_tag, text_tag};
 use vivace_pause::Pause;
+use vivace_sort::ColdSort;
 use vivace_traceql::Intrinsic;
 
 use super::encoding::{INTRINSICS, LEVELS, compress, field_record, name_records};
@@ -148,7 +149,7 @@ impl TagsBuilder {
     fn give_up_largest(&mut self) {
         let mut fields: Vec<usize> = (0..self.fields.len()).collect();
         let bytes = |one: &Distinct| one.text_bytes + one.len() * ENTRY_BYTES;
-        fields.sort_by_key(|&field| self.fields[field].as_ref().map(bytes));
+        fields.cold_sort_by_key(|&field| self.fields[field].as_ref().map(bytes));
         while self.bytes > COLLECTED_BYTES / 4 * 3
             && let Some(field) = fields.pop()
         {

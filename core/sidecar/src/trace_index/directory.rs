@@ -5,6 +5,7 @@ use std::ops::Range;
 use uuid::Uuid;
 use vivace_block::{BlockMeta, TraceIndexObject};
 use vivace_model::TraceId;
+use vivace_sort::ColdSort;
 use xxhash_rust::xxh64::xxh64;
 
 use super::page::{PAYLOAD_BITS, Page, word};
@@ -73,7 +74,7 @@ impl Directory {
     ) -> (Self, Vec<u8>) {
         let block = |meta: &&BlockMeta| (meta.block_id, fingerprint(meta));
         let mut blocks: Vec<_> = metas.iter().map(block).collect();
-        blocks.sort_unstable();
+        blocks.cold_sort();
         let traces: u64 = metas.iter().map(|meta| meta.total_objects).sum();
         let end = (blocks.len() as u64) << hash_bits;
         let gap = (end / traces.max(1)).max(1);

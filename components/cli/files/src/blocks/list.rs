@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use chrono::{DateTime, SecondsFormat, Utc};
 use serde_json::json;
 use vivace_block::{BlockMeta, ZERO_TIME, keys};
+use vivace_sort::ColdSort;
 
 use crate::blocks::block::{self, BlockError, BlockLocation, StoredMeta};
 use crate::blocks::source::{ObjectSource, ObjectSourceError};
@@ -33,7 +34,7 @@ pub(crate) fn read(
         Some(tenant) => vec![tenant.to_owned()],
         None => source.tenants()?,
     };
-    tenants.sort();
+    tenants.cold_sort();
     let mut listing = Listing {
         entries: Vec::new(),
         broken: Vec::new(),
@@ -54,7 +55,7 @@ pub(crate) fn read(
                 Err(error) => listing.broken.push(error),
             }
         }
-        entries.sort_by(|a, b| {
+        entries.cold_sort_by(|a, b| {
             let key = |entry: &Entry| (std::cmp::Reverse(entry.meta.end_time), entry.meta.block_id);
             key(a).cmp(&key(b))
         });

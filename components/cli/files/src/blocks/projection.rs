@@ -7,6 +7,7 @@ use serde_json::{Value as Json, json};
 use vivace_pause::block_on;
 use vivace_sidecar::projection::{ColumnSize, INDEX, Index, verify};
 use vivace_sidecar::{Decode, Directory, SectionId};
+use vivace_sort::ColdSort;
 
 use crate::blocks::block::BlockLocation;
 use crate::blocks::sidecar::read_section;
@@ -67,7 +68,7 @@ impl Projection {
                 Err(error) => problems.push(format!("projection segment {}: {error}", at.number)),
             }
         }
-        columns.sort_by_key(|column| std::cmp::Reverse(column.bytes));
+        columns.cold_sort_by_key(|column| std::cmp::Reverse(column.bytes));
         let traces = index.segments.iter().map(|at| at.rows.len()).sum();
         Ok(Some(Self {
             segments: index.segments.len(),

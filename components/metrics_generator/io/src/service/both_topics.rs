@@ -3,10 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use vivace_metrics_generator::service::{CountedOffset, InputLog};
+use async_trait::async_trait;
+use vivace_metrics_generator::service::{CountedOffset, InputLog, InputReader};
 use vivace_shards::BoxError;
 
-use super::embedded_log::{FIRST_ADAPTIVE, PartitionReader};
+use super::embedded_log::FIRST_ADAPTIVE;
 use super::topic_log::TopicLog;
 
 pub struct BothTopics {
@@ -32,15 +33,14 @@ impl BothTopics {
     }
 }
 
+#[async_trait(?Send)]
 impl InputLog for BothTopics {
-    type Reader = PartitionReader;
-
     fn id(&self) -> u64 {
         self.ingest.id() ^ self.adaptive.id().rotate_left(32)
     }
 
     /// The adaptive topic has a consumer group of its own.
-    fn lag_label(partition: u32) -> Option<String> {
+    fn lag_label(&self, partition: u32) -> Option<String> {
         number_in(0, partition).map(|number| number.to_string())
     }
 
@@ -81,7 +81,7 @@ impl InputLog for BothTopics {
         Ok(all)
     }
 
-    fn read(&self, partition: u32, from: u64) -> Result<PartitionReader, BoxError> {
+    fn read(&self, partition: u32, from: u64) -> Result<Box<dyn InputReader>, BoxError> {
         match partition.checked_sub(FIRST_ADAPTIVE) {
             Some(number) => self.adaptive.read(number, from),
             None => self.ingest.read(partition, from),

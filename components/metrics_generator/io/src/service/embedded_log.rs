@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use vivace_follower::Cursor;
 use vivace_ingest_log::Handle;
@@ -62,15 +63,14 @@ impl EmbeddedLog {
 /// The records of a partition, of this log or of Kafka's.
 pub struct PartitionReader(pub Cursor);
 
+#[async_trait(?Send)]
 impl service::InputLog for EmbeddedLog {
-    type Reader = PartitionReader;
-
     fn id(&self) -> u64 {
         self.id
     }
 
     /// As in the metrics of the logs.
-    fn lag_label(partition: u32) -> Option<String> {
+    fn lag_label(&self, partition: u32) -> Option<String> {
         Some(match partition.checked_sub(FIRST_ADAPTIVE) {
             Some(number) => format!("adaptive-{number}"),
             None => partition.to_string(),
@@ -98,9 +98,11 @@ impl service::InputLog for EmbeddedLog {
         partitions.iter().map(end).collect()
     }
 
-    fn read(&self, partition: u32, from: u64) -> Result<PartitionReader, BoxError> {
+    fn read(&self, partition: u32, from: u64) -> Result<Box<dyn service::InputReader>, BoxError> {
         let (log, number) = self.find(partition)?;
-        Ok(PartitionReader(Cursor::embedded(&log, number, from)?))
+        Ok(Box::new(PartitionReader(Cursor::embedded(
+            &log, number, from,
+        )?)))
     }
 
     async fn committed(
@@ -152,6 +154,7 @@ impl service::InputLog for EmbeddedLog {
     }
 }
 
+#[async_trait(?Send)]
 impl service::InputReader for PartitionReader {
     async fn next(&mut self) -> Result<Option<(u64, Bytes)>, BoxError> {
         Ok(self.0.next().await?)

@@ -152,7 +152,7 @@ pub struct RunningGenerator {
 impl RunningGenerator {
     /// Counts the spans of the process's own ingest log, and those of its adaptive log before they are sampled.
     pub fn embedded(context: GeneratorContext, log: EmbeddedLog) -> Result<Self, BoxError> {
-        Self::start(context, log, Mode::Embedded)
+        Self::start(context, Rc::new(log), Mode::Embedded)
     }
 
     /// Counts a sampler's partitions of the adaptive topic, each once no other sampler does. `partitions` returns those of this shard.
@@ -162,7 +162,7 @@ impl RunningGenerator {
         partitions: Box<dyn Fn() -> Vec<u32>>,
     ) -> Result<Self, BoxError> {
         let log = context.adaptive_log(topic, partitions);
-        Self::start(context, log, Mode::Sampler)
+        Self::start(context, Rc::new(log), Mode::Sampler)
     }
 
     /// The same in a replica of `scalable-single-binary`, which also counts the `ingest` partitions while no other replica does. Their
@@ -178,7 +178,7 @@ impl RunningGenerator {
             ingest: context.leased_log(topic, GROUP.to_owned(), wanted),
             adaptive: context.adaptive_log(adaptive.0, adaptive.1),
         };
-        Self::start(context, log, Mode::Replica)
+        Self::start(context, Rc::new(log), Mode::Replica)
     }
 
     /// Counts the partitions of the ingest topic that its consumer group gives this process.
@@ -198,13 +198,13 @@ impl RunningGenerator {
             assigned.join(topic.kafka.join(membership).await?);
         }
         let log = context.topic_log(topic, PartitionSource::Member(Arc::clone(&assigned)));
-        Self::start(context, log, Mode::ConsumerGroup(assigned))
+        Self::start(context, Rc::new(log), Mode::ConsumerGroup(assigned))
     }
 
     /// Begins to count on this shard; the first one also makes samples of what all have counted.
     fn start(
         context: GeneratorContext,
-        log: impl service::InputLog,
+        log: Rc<dyn service::InputLog>,
         mode: Mode,
     ) -> Result<Self, BoxError> {
         let in_sampler = matches!(mode, Mode::Sampler | Mode::Replica);

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use vivace_follower::{Checkpoints, Cursor, Follower, HealthReporter, TopicPartition};
 use vivace_kafka::{CommittedOffset, Kafka, TopicMetadata};
 use vivace_metrics_generator::service::{self, CountedOffset};
@@ -52,9 +53,8 @@ pub struct TopicLog {
     pub health: HealthReporter,
 }
 
+#[async_trait(?Send)]
 impl service::InputLog for TopicLog {
-    type Reader = PartitionReader;
-
     fn id(&self) -> u64 {
         self.topic.get().id
     }
@@ -107,7 +107,7 @@ impl service::InputLog for TopicLog {
         Ok(self.kafka.ends_of_available(partitions).await?)
     }
 
-    fn read(&self, number: u32, from: u64) -> Result<PartitionReader, BoxError> {
+    fn read(&self, number: u32, from: u64) -> Result<Box<dyn service::InputReader>, BoxError> {
         let partition = TopicPartition {
             kafka: self.kafka.clone(),
             topic: self.topic.get(),
@@ -115,11 +115,8 @@ impl service::InputLog for TopicLog {
         };
         let (consumed, health) = (Checkpoints::default(), self.health.clone());
         let follower = Follower::new(CONSUMER, partition, from, consumed, health);
-        Ok(PartitionReader(Cursor::kafka(
-            follower,
-            number,
-            Rc::clone(&self.topic),
-        )))
+        let cursor = Cursor::kafka(follower, number, Rc::clone(&self.topic));
+        Ok(Box::new(PartitionReader(cursor)))
     }
 
     async fn committed(

@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::support::Span;
+use async_trait::async_trait;
 use bytes::Bytes;
 use vivace_metrics_generator::service::{CountedOffset, InputLog, InputReader};
 use vivace_shards::time::{sleep, unix_nanos};
@@ -112,9 +113,8 @@ pub struct TestReader {
     fetched_ms: i64,
 }
 
+#[async_trait(?Send)]
 impl InputLog for TestLog {
-    type Reader = TestReader;
-
     fn id(&self) -> u64 {
         7 + u64::from(self.0.truncation().is_some_and(|own| own.changes_id))
     }
@@ -135,18 +135,18 @@ impl InputLog for TestLog {
         Ok(ends.collect())
     }
 
-    fn read(&self, partition: u32, from: u64) -> Result<TestReader, BoxError> {
+    fn read(&self, partition: u32, from: u64) -> Result<Box<dyn InputReader>, BoxError> {
         self.0.call()?;
         let kept = self.0.kept.as_ref();
         let kept = kept.and_then(|kept| kept.borrow().get(&partition).copied());
-        Ok(TestReader {
+        Ok(Box::new(TestReader {
             disk: Rc::clone(&self.0),
             partition,
             // What nobody wanted to keep is gone.
             next: from.max(kept.unwrap_or(0)),
             knows_truncation: self.0.truncation().is_some(),
             fetched_ms: 0,
-        })
+        }))
     }
 
     async fn committed(
@@ -187,6 +187,7 @@ impl InputLog for TestLog {
     }
 }
 
+#[async_trait(?Send)]
 impl InputReader for TestReader {
     async fn next(&mut self) -> Result<Option<(u64, Bytes)>, BoxError> {
         let disk = &self.disk;

@@ -66,7 +66,7 @@ fn start(sim: &Sim, disk: &Rc<Disk>, queues: &Arc<Queues>, stop: &Rc<Cell<bool>>
         async move {
             let (own, own_limits) = (Rc::clone(&shared), Rc::clone(&limits));
             let reading = spawn(Class::Background, async move {
-                let log = TestLog(disk);
+                let log = Rc::new(TestLog(disk));
                 read(&own, shard_id(), log, common(), own_limits, u64::MAX).await;
             });
             let ended = shutdown::signal();

@@ -9,6 +9,7 @@ mod texts;
 
 use std::ops::{ControlFlow, RangeInclusive};
 
+use async_trait::async_trait;
 use vivace_causes::Recorder;
 use vivace_causes::limits::TRACE_SPANS;
 use vivace_columns::{Bitmap, Chunk, Column};
@@ -192,6 +193,7 @@ impl<'j> Summarizing<'j> {
     }
 }
 
+#[async_trait(?Send)]
 impl Visitor for Summarizing<'_> {
     fn first_columns(&self) -> &[Column] {
         static COLUMNS: [Column; 2] = TRACE_TIMES;
@@ -229,6 +231,7 @@ impl Visitor for Summarizing<'_> {
     }
 }
 
+#[async_trait(?Send)]
 impl Shortcut for Summarizing<'_> {
     /// Trees depend on other spans, so for those the visible ones are joined.
     async fn in_place(

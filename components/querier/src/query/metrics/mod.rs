@@ -2,6 +2,7 @@
 
 use std::ops::ControlFlow;
 
+use async_trait::async_trait;
 use vivace_columns::{Bitmap, Chunk, Column, Level, LoadError, Selection};
 use vivace_engine::{
     Compiler, Dedicated, Filter, Keep, MatchedFilters, Part, Plan, Scope, find, select,
@@ -164,6 +165,7 @@ impl<'j> Counting<'j> {
     }
 }
 
+#[async_trait(?Send)]
 impl Visitor for Counting<'_> {
     async fn visit(&mut self, chunk: &mut dyn Chunk) -> Result<ControlFlow<()>, VisitError> {
         let sampled = self.sample(chunk);
@@ -171,6 +173,7 @@ impl Visitor for Counting<'_> {
     }
 }
 
+#[async_trait(?Send)]
 impl Shortcut for Counting<'_> {
     async fn in_place(
         &mut self,

@@ -6,6 +6,7 @@
 use std::collections::BinaryHeap;
 use std::ops::ControlFlow;
 
+use async_trait::async_trait;
 use vivace_columns::{Bitmap, Chunk, Column};
 use vivace_engine::{
     AnswerOptions, Order, Scope, SortPosition, TraceResult, answer, find, traces_of,
@@ -158,6 +159,7 @@ impl Best<'_> {
     }
 }
 
+#[async_trait(?Send)]
 impl Visitor for Best<'_> {
     async fn visit(&mut self, chunk: &mut dyn Chunk) -> Result<ControlFlow<()>, VisitError> {
         let SearchPlan {

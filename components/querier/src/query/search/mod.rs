@@ -9,6 +9,7 @@ use std::collections::HashMap;
 use std::ops::{ControlFlow, RangeInclusive};
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use vivace_columns::{Bitmap, Chunk, Column};
 use vivace_engine::{
     AnswerOptions, Dedicated, Order, Part, Plan, Scope, SortPosition, TraceResult, answer, find,
@@ -226,6 +227,7 @@ impl<'j> Search<'j> {
     }
 }
 
+#[async_trait(?Send)]
 impl Shortcut for Search<'_> {
     async fn in_place(
         &mut self,
@@ -244,6 +246,7 @@ impl Shortcut for Search<'_> {
     }
 }
 
+#[async_trait(?Send)]
 impl Visitor for Search<'_> {
     fn first_columns(&self) -> &[Column] {
         &WINDOW_COLUMNS

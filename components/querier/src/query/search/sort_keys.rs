@@ -4,6 +4,7 @@
 use std::ops::{ControlFlow, Range, RangeInclusive};
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use vivace_block::BlockMeta;
 use vivace_columns::{Bitmap, Chunk, Column};
 use vivace_engine::{AnswerOptions, Dedicated, Order, Part, Scope, SortPosition, find, traces_of};
@@ -270,6 +271,7 @@ impl TimeIndex<'_> {
     }
 }
 
+#[async_trait(?Send)]
 impl Visitor for TimeIndex<'_> {
     async fn visit(&mut self, chunk: &mut dyn Chunk) -> Result<ControlFlow<()>, VisitError> {
         let columns = [Column::TraceStart, Column::TraceEnd];
@@ -318,6 +320,7 @@ struct Scan<'j> {
     memory: FoundMemory,
 }
 
+#[async_trait(?Send)]
 impl Visitor for Scan<'_> {
     async fn visit(&mut self, chunk: &mut dyn Chunk) -> Result<ControlFlow<()>, VisitError> {
         let apart = self.apart;

@@ -3,6 +3,7 @@
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use vivace_block::BlockMeta;
 use vivace_block_reader::OpenBlock;
@@ -158,6 +159,7 @@ struct SomeRows<'j> {
     only: Option<&'j [u32]>,
 }
 
+#[async_trait(?Send)]
 impl Visitor for SomeRows<'_> {
     async fn visit(&mut self, chunk: &mut dyn Chunk) -> Result<ControlFlow<()>, VisitError> {
         let mut spans = match self.mask {

@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use vivace_block::BlockMeta;
 use vivace_boxed::boxed;
@@ -33,12 +34,12 @@ use crate::query::walk::{PARTIAL_GAP_BYTES, VisitError, Visitor, live_error};
 impl Querier {
     /// Shows a visitor these traces with all of their spans, one range of ids after the other, until it has enough. Of duplicates
     /// the first is taken; for a restricted reader, the first visible one.
-    pub(in crate::query) async fn walk_traces<V: Visitor>(
+    pub(in crate::query) async fn walk_traces(
         &self,
         view: &TenantView,
         mut ids: Vec<TraceId>,
         plan: &QueryPlan,
-        visitor: &mut V,
+        visitor: &mut dyn Visitor,
         cost: &mut Cost,
     ) -> Result<(), Error> {
         ids.sort_unstable();
@@ -265,9 +266,9 @@ impl<'i> Gathering<'i> {
     }
 
     /// Shows a visitor the joined traces. Unless it has enough: how many traces the next range should have.
-    pub async fn show<V: Visitor>(
+    pub async fn show(
         self,
-        visitor: &mut V,
+        visitor: &mut dyn Visitor,
         cost: &mut Cost,
     ) -> Result<ControlFlow<(), usize>, Error> {
         let of_trace = self.joining.memory_bytes() / self.ids.len().max(1) + 1;
@@ -290,6 +291,7 @@ struct Place<'g, 'i> {
     gathering: &'g Gathering<'i>,
 }
 
+#[async_trait(?Send)]
 impl Visitor for Place<'_, '_> {
     fn request_bytes(&self, of_store: u64) -> u64 {
         of_store.min(PARTIAL_GAP_BYTES)

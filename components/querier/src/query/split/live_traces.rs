@@ -111,7 +111,7 @@ impl Segment {
 }
 
 /// One job's way through some runs.
-pub(in crate::query) struct LiveJoin<'j, V> {
+pub(in crate::query) struct LiveJoin<'j> {
     job: &'j QueryJob,
     plan: &'j QueryPlan,
     looked: Looked,
@@ -124,15 +124,15 @@ pub(in crate::query) struct LiveJoin<'j, V> {
     backoff: NeedleBackoff,
     /// Some traces were selected without reading their records, so the join counts what it inspects.
     has_unfiltered: bool,
-    visitor: &'j mut V,
+    visitor: &'j mut dyn Visitor,
     cost: &'j mut Cost,
 }
 
-impl<'j, V: Visitor> LiveJoin<'j, V> {
+impl<'j> LiveJoin<'j> {
     pub fn new(
         (job, plan): (&'j QueryJob, &'j QueryPlan),
         runs: &'j [LiveRun],
-        visitor: &'j mut V,
+        visitor: &'j mut dyn Visitor,
         cost: &'j mut Cost,
     ) -> Self {
         Self {

@@ -4,6 +4,7 @@ pub(super) mod block;
 
 use std::ops::ControlFlow;
 
+use async_trait::async_trait;
 use vivace_columns::{Bitmap, Chunk, Column, Level, Looked};
 use vivace_engine::{Filter, FoundTags, MatchedFilters, Part, tag_filters, tag_names, tag_values};
 use vivace_protocol::internal::{
@@ -168,6 +169,7 @@ impl<'j> Tags<'j> {
     }
 }
 
+#[async_trait(?Send)]
 impl Visitor for Tags<'_> {
     async fn visit(&mut self, chunk: &mut dyn Chunk) -> Result<ControlFlow<()>, VisitError> {
         if self.plan.reads_tree() {
@@ -179,6 +181,7 @@ impl Visitor for Tags<'_> {
     }
 }
 
+#[async_trait(?Send)]
 impl Shortcut for Tags<'_> {
     /// Only values get here: names are read off tables.
     async fn in_place(

@@ -11,6 +11,7 @@ use std::rc::Rc;
 use vivace_engine::{AnswerOptions, Order};
 use vivace_model::TraceId;
 use vivace_protocol::internal::{Caller, Question, SearchQuestion};
+use vivace_sort::ColdSort;
 
 use vivace_query_frontend::{RequiredCoverage, TraceSourceError};
 
@@ -98,7 +99,7 @@ impl Inner {
                 }
                 let found = (job.run)().await?.0.into_iter().flatten();
                 newest.extend(found.map(|one| (Reverse(one.start_unix_nano), one.trace_id)));
-                newest.sort_unstable();
+                newest.cold_sort();
                 newest.truncate(PROBES);
             }
             match stage.next {

@@ -20,6 +20,7 @@ use vivace_querier::{FoundMemory, Overlap, TenantView};
 use vivace_query_frontend::TraceSourceError;
 use vivace_shards::breathe;
 use vivace_shards::trace::Span;
+use vivace_sort::ColdSort;
 
 use super::exact::Join;
 use super::jobs::{ExcludingJob, Place, Planner, Unit, failed, taken};
@@ -207,7 +208,7 @@ impl Planner {
         let jobs = jobs.collect();
         self.stages.run(jobs, ANY_TIME).await;
         let (mut all, mut round, mut left) = (all.take(), Round::default(), Vec::new());
-        all.sort_by_key(|listed| *listed.range.start());
+        all.cold_sort_by_key(|listed| *listed.range.start());
         for listed in all {
             let (first, last) = listed.range.into_inner();
             round.ranges.push(first..=listed.next.map_or(last, before));

@@ -17,6 +17,7 @@ use vivace_query_frontend::{
 };
 use vivace_shards::time::unix_nanos;
 use vivace_shards::trace::Span;
+use vivace_sort::ColdSort;
 use vivace_traceql::parse;
 
 use super::jobs::{Take, taken, with_extent};
@@ -139,7 +140,7 @@ impl Inner {
             query.note_expired(answer.complete_since.max(bypassed.unwrap_or(0)));
         }
         let mut ranges = answer.value;
-        ranges.sort_by_key(|one| (Reverse((one.newest, one.offsets.end)), one.partition));
+        ranges.cold_sort_by_key(|one| (Reverse((one.newest, one.offsets.end)), one.partition));
         let job_of = |range: RecentRange| {
             let query = Rc::clone(&query);
             FrontendJob {

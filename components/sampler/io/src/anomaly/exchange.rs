@@ -8,6 +8,7 @@ use futures_util::{StreamExt as _, stream};
 use vivace_anomaly::limits::INTERVAL;
 use vivace_shards::BoxError;
 use vivace_shards::time::{sleep, timeout};
+use vivace_sort::ColdSort;
 use vivace_storage::Storage;
 
 use super::metrics::failed;
@@ -51,7 +52,7 @@ impl Exchange {
         }
         // A sampler holds the reports of all others at once.
         let mut room = REPORT_BYTES / self.taken.len().max(1);
-        tenants.sort_by_key(|(_, report)| report.len());
+        tenants.cold_sort_by_key(|(_, report)| report.len());
         tenants.retain(|(tenant, report)| match room.checked_sub(report.len()) {
             Some(left) => {
                 room = left;

@@ -7,6 +7,7 @@ use vivace_query_frontend_io::RecentRange;
 use vivace_sampler::{PreviewSample, TraceArrival};
 use vivace_shards::memory::{Kind, try_charge};
 use vivace_shards::{BoxError, breathe};
+use vivace_sort::ColdSort;
 
 use super::message::{Draw, Drawn};
 use super::{Run, busy};
@@ -43,7 +44,7 @@ impl Run<'_> {
         self.preview
             .lower_sample(PreviewSample::with_rate(PreviewSample::SEED, rate));
         // Oldest first: they are about to expire.
-        ranges.sort_by_key(|range| range.newest);
+        ranges.cold_sort_by_key(|range| range.newest);
         let (tenant, since) = (self.tenant, self.start);
         let sample = std::cell::Cell::new(self.preview.sample());
         let ask = |range: RecentRange| {

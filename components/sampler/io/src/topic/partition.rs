@@ -7,6 +7,7 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use futures_util::future::{Either, join, select};
 use vivace_follower::{
     self as follower, Checkpoint, Checkpoints, Divergence, Follower, HealthReporter, Retrier,
@@ -177,7 +178,7 @@ impl Own<'_> {
                 Some(reached) => reached?,
                 None => return Ok(()),
             }
-            Session::new(self.context, &partition, logs, marks)
+            Session::new(self.context, &partition, Box::new(logs), marks)
                 .run(last, &self.context.stop)
                 .await
         };
@@ -366,6 +367,7 @@ struct TopicLogs<'l> {
     finished: &'l RefCell<Option<Step>>,
 }
 
+#[async_trait(?Send)]
 impl Logs for TopicLogs<'_> {
     async fn end(&self) -> Option<u64> {
         let number = self.spans.number;

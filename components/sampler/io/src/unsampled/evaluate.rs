@@ -15,6 +15,7 @@ use vivace_querier::{JobAnswer, Querier};
 use vivace_query_frontend::TraceSourceError;
 use vivace_shards::breathe;
 use vivace_shards::memory::{Charge, Kind, charge, try_charge};
+use vivace_sort::ColdSort;
 
 use super::reader::{WholeTraces, no_memory};
 
@@ -104,7 +105,7 @@ impl<'j> Results<'j> {
                 if let Question::Search(search) = &self.job.question
                     && search.options.limit > 0
                 {
-                    all.sort_unstable_by_key(|trace| trace.place(search.options.order));
+                    all.cold_sort_by_key(|trace| trace.place(search.options.order));
                     all.truncate(search.options.limit as usize);
                 }
                 all.iter().map(|trace| trace.memory_bytes()).sum()

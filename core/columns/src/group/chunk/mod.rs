@@ -19,6 +19,7 @@ use vivace_block_reader::{DefLevels, OpenBlock, Part, Ranges, RepLevels, Wanted}
 use vivace_boxed::boxed;
 use vivace_model::TraceId;
 use vivace_pause::Pause;
+use vivace_sort::ColdSort;
 use vivace_traceql::{Field, Scope};
 
 use super::attributes::LevelAttributes;
@@ -555,7 +556,7 @@ impl Chunk for GroupChunk<'_> {
         if let Some(at) = level_index(level) {
             keys.extend(self.generic_keys(level, at).await?);
         }
-        keys.sort_unstable();
+        keys.cold_sort();
         keys.dedup();
         self.share(name, Shared::Keys(keys.clone().into()), mark);
         Ok(keys)
@@ -571,7 +572,7 @@ impl Chunk for GroupChunk<'_> {
         };
         let named = self.source.block.named_attributes(scope);
         let mut names: Vec<&str> = named.map(|(name, _)| name).collect();
-        names.sort_unstable();
+        names.cold_sort();
         names.dedup();
         let field = |name| Field::attribute(of_query, name);
         names.into_iter().map(field).collect()

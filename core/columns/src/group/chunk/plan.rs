@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use vivace_block::schema::Column as Leaf;
 use vivace_block_reader::Wanted;
+use vivace_sort::ColdSort;
 use vivace_traceql::Intrinsic;
 
 use super::GroupChunk;
@@ -135,7 +136,7 @@ impl GroupChunk<'_> {
                 leaves.extend(attributes.missing(traces));
             }
         }
-        leaves.sort_unstable();
+        leaves.cold_sort();
         leaves.dedup();
         leaves
     }
@@ -159,7 +160,7 @@ impl GroupChunk<'_> {
                 keys.extend(self.level_attributes(level).map(|level| level.leaves.key));
             }
         }
-        keys.sort_unstable();
+        keys.cold_sort();
         keys.dedup();
         let unread = self.source.unread_dictionaries(&keys);
         if unread.is_empty() {

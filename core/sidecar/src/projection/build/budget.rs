@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use vivace_sort::ColdSort;
+
 use super::column::ColumnBuilder;
 use super::encode::EncodedColumn;
 
@@ -53,7 +55,7 @@ pub(super) fn leave_out(
             ranked.push((rank, number, Some(cost.group), cost.bytes));
         }
     }
-    ranked.sort_by(|a, b| b.0.total_cmp(&a.0));
+    ranked.cold_sort_by(|a, b| b.0.total_cmp(&a.0));
     let (mut saved, mut changed) = (0, BTreeSet::new());
     for (_, number, group, bytes) in ranked {
         if saved >= excess {

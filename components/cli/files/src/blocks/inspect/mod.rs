@@ -11,6 +11,7 @@ use vivace_block::index::RowGroupIndex;
 use vivace_block::keys::BlockObject;
 use vivace_block::schema::{Column, Leaf};
 use vivace_model::TraceId;
+use vivace_sort::ColdSort;
 
 use crate::blocks::block::{self, BlockError, BlockLocation, StoredMeta};
 use crate::blocks::parquet::{
@@ -102,7 +103,7 @@ pub(crate) fn inspect(
         let attribute = attributes.get(&leaf.path).cloned();
         columns.push(column(&file, &leaf, attribute, dictionaries)?);
     }
-    columns.sort_by_key(|column| std::cmp::Reverse(column.compressed));
+    columns.cold_sort_by_key(|column| std::cmp::Reverse(column.compressed));
     let last_ids = match &index {
         Some(Ok(index)) => index.last_ids(),
         _ => &[],

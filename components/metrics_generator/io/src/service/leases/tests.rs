@@ -221,7 +221,14 @@ impl Sampler {
             instance: name.clone(),
         };
         let own = Rc::clone(&limits);
-        let reading = read(&self.shared, shard_id(), log, common(), own, u64::MAX);
+        let reading = read(
+            &self.shared,
+            shard_id(),
+            Rc::new(log),
+            common(),
+            own,
+            u64::MAX,
+        );
         let collecting = async {
             if shard_id() == 0 {
                 let sinks = (Arc::new(self.queue.clone()), id);

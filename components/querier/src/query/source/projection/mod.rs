@@ -215,7 +215,7 @@ impl<'j> ProjectionJob<'j> {
     /// Shows a visitor the spans of a chunk that the reader may see.
     async fn visit_visible(
         &self,
-        visitor: &mut impl Shortcut,
+        visitor: &mut dyn Shortcut,
         chunk: &mut dyn Chunk,
     ) -> Result<(), Fallback> {
         let Some(mask) = &self.block.plan.mask else {
