@@ -79,6 +79,8 @@ impl Template {
 const TRACE_MARK: [u8; 12] = *b"\xf7TRACE-SLOT\xf7";
 const SPAN_MARK: [u8; 4] = *b"\xf7SP\xf7";
 const TIME_MARK: u32 = 0xf7f1_f7f1;
+/// The first byte of the placeholders of IDs, and the last byte of those of times.
+const MARK_BYTE: u8 = 0xf7;
 
 fn trace_placeholder(slot: u32) -> Vec<u8> {
     [&TRACE_MARK[..], &slot.to_le_bytes()].concat()
@@ -293,7 +295,10 @@ fn find_patches(bytes: Vec<u8>, spans: usize) -> Template {
     let mut patches = Vec::new();
     let mut at = 0;
     while at + 8 <= bytes.len() {
-        if bytes[at..].starts_with(&TRACE_MARK) {
+        // Most bytes are no mark. Tests run this loop unoptimized.
+        if bytes[at] != MARK_BYTE && bytes[at + 7] != MARK_BYTE {
+            at += 1;
+        } else if bytes[at..].starts_with(&TRACE_MARK) {
             patches.push(Patch::TraceId {
                 at,
                 slot: u32_at(at + 12),

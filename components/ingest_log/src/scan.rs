@@ -19,7 +19,7 @@ pub struct ValidFrame {
 /// How many zeros there are at the beginning, in multiples of 8.
 fn zeros(piece: &[u8]) -> usize {
     let (blocks, _) = piece.as_chunks::<64>();
-    let is_zero = |block: &&[u8; 64]| block.iter().fold(0, |all, byte| all | byte) == 0;
+    let is_zero = |block: &&[u8; 64]| **block == [0; 64];
     let zeros = 64 * blocks.iter().take_while(is_zero).count();
     let (steps, _) = piece[zeros..].as_chunks::<{ ALIGN as usize }>();
     let steps = steps

@@ -1,9 +1,11 @@
 //! The allocator that counts.
 
-use std::alloc::{GlobalAlloc, Layout, System};
+use std::alloc::{GlobalAlloc, Layout};
 use std::cell::Cell;
 
-/// Counts what the current thread does, and leaves the work to the system.
+use mimalloc::MiMalloc;
+
+/// Counts what the current thread does, and leaves the work to the server's allocator.
 #[derive(Debug)]
 pub struct Counting;
 
@@ -26,28 +28,28 @@ fn remove(bytes: usize) {
 }
 
 #[allow(unsafe_code, reason = "an allocator can't be written without")]
-// SAFETY: every call goes to the system's allocator as it is.
+// SAFETY: every call goes to mimalloc as it is.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         add(layout.size());
         // SAFETY: the caller keeps the contract.
-        unsafe { System.alloc(layout) }
+        unsafe { MiMalloc.alloc(layout) }
     }
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         add(layout.size());
         // SAFETY: the caller keeps the contract.
-        unsafe { System.alloc_zeroed(layout) }
+        unsafe { MiMalloc.alloc_zeroed(layout) }
     }
     unsafe fn dealloc(&self, memory: *mut u8, layout: Layout) {
         remove(layout.size());
         // SAFETY: the caller keeps the contract.
-        unsafe { System.dealloc(memory, layout) }
+        unsafe { MiMalloc.dealloc(memory, layout) }
     }
     unsafe fn realloc(&self, memory: *mut u8, layout: Layout, size: usize) -> *mut u8 {
         // Both may exist for a moment.
         add(size);
         remove(layout.size());
         // SAFETY: the caller keeps the contract.
-        unsafe { System.realloc(memory, layout, size) }
+        unsafe { MiMalloc.realloc(memory, layout, size) }
     }
 }

@@ -10,3 +10,6 @@ mod pruning;
 mod rollups;
 mod splits;
 mod support;
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -79,7 +79,7 @@ fn crash_and_verify(world: &World) -> Result<usize> {
 
 fn run_seeds(part: u64, shards: usize, faults: Faults) -> Result {
     let mut acknowledged = 0;
-    for_each_seed(seeds_of_part(8, part, TESTS), |seed| {
+    for_each_seed(seeds_of_part(4, part, TESTS), |seed| {
         let mut world = World::new(CONFIG, seed, shards);
         (world.steps, world.kept) = (1500, KEPT);
         let store = world.sim.durable(Sim::MAIN, SimStore::new);

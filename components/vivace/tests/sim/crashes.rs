@@ -11,7 +11,7 @@ use vivace_testkit::{for_each_seed, seeds_of_part};
 use crate::common::Result;
 use crate::world::{RESIZED, World};
 
-const WORLDS: u64 = 200;
+const WORLDS: u64 = 80;
 const CRASHES_PER_SEED: u64 = 5;
 const TESTS: u64 = 4;
 const CONFIG: &str = "

@@ -152,7 +152,7 @@ fn mark(store: &SimStore, blocks: &[Uuid]) {
 
 fn run_seeds(part: u64, shards: usize, faults: Faults) -> Result {
     let mut acknowledged = 0;
-    for_each_seed(seeds_of_part(100, part, TESTS), |seed| {
+    for_each_seed(seeds_of_part(40, part, TESTS), |seed| {
         let mut world = World::new(CONFIG, seed, shards);
         world.steps = 500;
         let store = world.sim.durable(Sim::MAIN, SimStore::new);

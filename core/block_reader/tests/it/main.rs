@@ -7,3 +7,6 @@ mod rewritten;
 mod round_trip;
 mod support;
 mod version3;
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -8,3 +8,6 @@ mod quiet;
 mod summaries;
 mod trees;
 mod world;
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -1,5 +1,7 @@
 //! Which flag sets which key. Type, default and meaning of a flag are those of its key.
 
+use std::collections::HashMap;
+
 use crate::blocks::root::Config;
 use crate::effect::{Effect, Mode};
 use crate::field::{Field, KeyInfo};
@@ -494,8 +496,9 @@ pub fn flags() -> Vec<Flag> {
             }
         }
     }
+    let by_path: HashMap<&str, &KeyInfo> = keys.iter().map(|key| (&*key.path, key)).collect();
     let keyed = pairs.into_iter().filter_map(|(name, path)| {
-        let key = keys.iter().find(|key| key.path == path)?;
+        let key = by_path.get(&*path)?;
         Some(Flag {
             name,
             path,

@@ -9,3 +9,6 @@ mod regex;
 mod selector;
 mod support;
 mod tag_filter;
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -24,3 +24,6 @@ mod strategies;
 mod timeouts;
 mod trace_index;
 mod whole_traces;
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -24,8 +24,8 @@ use vivace_testkit::seeds;
 use crate::cluster_world::{Cluster, Size, is_replayed};
 use crate::common::{Error, Result};
 
-/// Some 30 s of one CPU.
-const WORLDS: u64 = 16;
+/// Each takes seconds of one CPU. The soak tries more.
+const WORLDS: u64 = 8;
 const TROUBLES: u64 = 4;
 /// Until all partitions are active.
 const START: Duration = Duration::from_secs(10);

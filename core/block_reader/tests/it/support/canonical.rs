@@ -1,5 +1,7 @@
 //! A trace as a list of spans with all they have, in an order that says nothing.
 
+use std::sync::LazyLock;
+
 use serde_json::Value as Json;
 use vivace_model::SpanBatch;
 use vivace_protocol::trace::{CombineOptions, Fragment, combine, to_json_v1};
@@ -24,29 +26,28 @@ pub fn answer_of(batch: &SpanBatch) -> Json {
 /// Every span with its resource and scope, lists of attributes, events and links sorted. What blocks do not keep is
 /// left out: schema URLs, entities, flags, and a `service.name` that is empty (blocks have that for none).
 pub fn spans(answer: &Json) -> Vec<String> {
-    let none = Vec::new();
-    let list = |json: &Json, names: &[&str]| -> Vec<Json> {
+    fn list<'j>(json: &'j Json, names: &[&str]) -> &'j [Json] {
         let found = names.iter().find_map(|name| json.get(name)?.as_array());
-        found.unwrap_or(&none).clone()
-    };
+        found.map_or(&[], Vec::as_slice)
+    }
+    let part = |json: &Json, name| sorted(json.get(name).unwrap_or(&Json::Null)).to_string();
     let trace = answer.get("trace").unwrap_or(answer);
     let mut out = Vec::new();
     for resource in list(trace, &["resourceSpans", "batches"]) {
-        for scope in list(&resource, &["scopeSpans", "instrumentationLibrarySpans"]) {
-            for span in list(&scope, &["spans"]) {
-                let part = |json: &Json, name| sorted(json.get(name).unwrap_or(&Json::Null));
-                out.push(format!(
-                    "{} | {} | {}",
-                    part(&resource, "resource"),
-                    part(&scope, "scope"),
-                    sorted(&span)
-                ));
+        let of_resource = part(resource, "resource");
+        for scope in list(resource, &["scopeSpans", "instrumentationLibrarySpans"]) {
+            let of_scope = part(scope, "scope");
+            for span in list(scope, &["spans"]) {
+                out.push(format!("{of_resource} | {of_scope} | {}", sorted(span)));
             }
         }
     }
     out.sort();
     out
 }
+
+static NAMELESS: LazyLock<Json> =
+    LazyLock::new(|| serde_json::json!({"key": "service.name", "value": {"stringValue": ""}}));
 
 fn sorted(json: &Json) -> Json {
     match json {
@@ -63,11 +64,8 @@ fn sorted(json: &Json) -> Json {
                 kept.map(|(name, value)| {
                     let value = match name.as_str() {
                         "attributes" | "events" | "links" => {
-                            let nameless = serde_json::json!(
-                                {"key": "service.name", "value": {"stringValue": ""}}
-                            );
                             let items = value.as_array().unwrap().iter();
-                            let kept = items.filter(|item| **item != nameless);
+                            let kept = items.filter(|item| **item != *NAMELESS);
                             let mut items: Vec<Json> = kept.map(sorted).collect();
                             items.sort_by_cached_key(Json::to_string);
                             Json::Array(items)

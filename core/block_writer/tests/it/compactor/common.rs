@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use bytes::{Bytes, BytesMut};
 use uuid::Uuid;
 use vivace_block::{BlockMeta, Format};
-use vivace_block_reader::OpenBlock;
+use vivace_block_reader::{OpenBlock, Values};
 use vivace_block_writer::compactor::{Error, Input, Merged, merge, output_options};
 use vivace_block_writer::{Bounds, Options};
 use vivace_model::{SpanBatch, TraceId};
@@ -87,13 +87,18 @@ pub fn traces((meta, data): &Block) -> Vec<(TraceId, Vec<String>)> {
 }
 
 /// Every leaf with its levels and values: numbers of the tree, counts, names of roots and statistics among them.
-pub fn leaves((meta, data): &Block) -> Vec<String> {
+pub fn leaves((meta, data): &Block) -> Vec<(String, [Vec<u8>; 2], Values)> {
     let file = Memory::new(data.clone());
     let block = block_on(OpenBlock::open(meta, &file)).unwrap();
     let columns = block.leaves().iter().zip(rewrite::columns(&block, &file));
     let columns = columns.map(|(leaf, column)| {
-        let levels = (&column.levels.rep_levels, &column.levels.def_levels);
-        format!("{} {levels:?} {:?}", leaf.path, column.values)
+        let levels = [column.levels.rep_levels, column.levels.def_levels];
+        // By their bits, so that NaN equals itself.
+        let values = match column.values {
+            Values::F64(all) => Values::I64(all.iter().map(|one| one.to_bits() as i64).collect()),
+            other => other,
+        };
+        (leaf.path.clone(), levels, values)
     });
     columns.collect()
 }

@@ -1,5 +1,7 @@
 //! Rules of pages, statistics and indexes.
 
+use std::rc::Rc;
+
 use vivace_block::Format;
 use vivace_block::schema::Column;
 
@@ -103,7 +105,7 @@ fn pages() {
     let mut forge = Forge::new(Format::VParquet5);
     let wanted = Part::Page(1, forge.leaf(Column::SpanName), 0);
     // The last code is beyond the dictionary; the CRC is right.
-    forge.spoil = Some(Box::new(move |part, body| {
+    forge.spoil = Some(Rc::new(move |part, body| {
         if part == wanted {
             let last = body.len() - 1;
             body[last] = 0x7f;

@@ -1,6 +1,8 @@
 //! Takes a block apart, and puts it together again with something wrong.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use bytes::Bytes;
 use parquet::data_type::ByteArray;
@@ -24,8 +26,8 @@ pub enum Part {
     Footer,
 }
 
-type Tamper = Box<dyn Fn(Part, &mut Thrift)>;
-type Spoil = Box<dyn Fn(Part, &mut Vec<u8>)>;
+type Tamper = Rc<dyn Fn(Part, &mut Thrift)>;
+type Spoil = Rc<dyn Fn(Part, &mut Vec<u8>)>;
 
 #[derive(Clone)]
 pub struct Group {
@@ -35,6 +37,7 @@ pub struct Group {
 }
 
 /// A block in parts.
+#[derive(Clone)]
 pub struct Forge {
     pub objects: Objects,
     pub schema: Schema,
@@ -50,7 +53,18 @@ pub struct Forge {
 
 impl Forge {
     pub fn new(format: Format) -> Self {
-        Self::of(written(format))
+        thread_local! {
+            /// Writing a block and taking it apart costs more than most checks of it.
+            static SOUND: RefCell<Vec<(Format, Forge)>> = RefCell::default();
+        }
+        SOUND.with_borrow_mut(|sound| {
+            let at = sound.iter().position(|(of, _)| *of == format);
+            let at = at.unwrap_or_else(|| {
+                sound.push((format, Self::of(written(format))));
+                sound.len() - 1
+            });
+            sound[at].1.clone()
+        })
     }
 
     fn of(objects: Objects) -> Self {
@@ -92,7 +106,7 @@ impl Forge {
             objects,
             schema,
             groups,
-            tamper: Box::new(|_, _| ()),
+            tamper: Rc::new(|_, _| ()),
             plain: None,
             spoil: None,
         }
@@ -100,7 +114,7 @@ impl Forge {
 
     /// Changes structures as they are written.
     pub fn tamper(&mut self, tamper: impl Fn(Part, &mut Thrift) + 'static) {
-        self.tamper = Box::new(tamper);
+        self.tamper = Rc::new(tamper);
     }
 
     pub fn leaf(&self, column: Column) -> usize {

@@ -7,3 +7,6 @@ mod forge;
 mod object_rules;
 mod row_rules;
 mod whole;
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
