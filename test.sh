@@ -1,18 +1,21 @@
 #!/usr/bin/env bash
 # Runs the tests. Ends at the first step that fails, except in the soak. docs/development.md describes the modes.
 #   ./test.sh            the tests that need no other server, with fewer seeds. Needs only the tools of the build, and installs nothing
-#   ./test.sh all        all seeds, real servers, the explorer in a browser and the linters. Installs them into the target folder
+#   ./test.sh only [-p CRATE]... [NAME]... [-- OPTION...]   the tests of some crates, or by name, on the same build. Fast after an edit
+#   ./test.sh run [ARGUMENT...]   runs the server of that build, as in ./test.sh run demo
+#   ./test.sh all        all seeds, real servers and the linters. Installs them into the target folder
 #   ./test.sh rest       the same, without the tests that the last ./test.sh has passed in full
-#   ./test.sh full       all, then the slow parts: the default build, instruction counts, OpenAPI, workflow, chart, image, packages
+#   ./test.sh full       all, then the slow parts: code size, a browser, the default build, instruction counts, OpenAPI, workflow, chart, image, packages
 #   ./test.sh changed    only those slow parts whose inputs have changed since they last passed
 #   ./test.sh soak [PART...]   long runs with new seeds: 45 minutes for a part at most, and 4 hours for all
 set -euo pipefail
 unset CDPATH CARGO_BUILD_TARGET
+called_from="$PWD"
 cd "$(dirname "$0")"
 mode="${1:-quick}"
 usage() { sed -n 's/^#   //p' test.sh; }
 case "$mode:$#" in
-  quick:[01] | all:1 | rest:1 | full:1 | changed:1 | soak:*) ;;
+  quick:[01] | only:* | run:* | all:1 | rest:1 | full:1 | changed:1 | soak:*) ;;
   -h:* | --help:* | help:*) usage; exit ;;
   *) { echo "test.sh: unknown arguments: $*"; usage; } >&2; exit 2 ;;
 esac
@@ -31,6 +34,14 @@ check_tools
 mkdir -p "${CARGO_TARGET_DIR:-target}"
 target="$(cd "${CARGO_TARGET_DIR:-target}" && pwd)"
 check_disk
+export CARGO_TERM_COLOR="${CARGO_TERM_COLOR:-never}"
+# sccache cannot call this wrapper. That is one reason why .cargo/config.toml does not set it; the other is that its path would
+# change the release binary.
+export RUSTC_WORKSPACE_WRAPPER="$PWD/.config/rustc-for-tests.sh" RUSTC_WRAPPER=
+# shellcheck source=.ci/edit-loop.sh
+source .ci/edit-loop.sh
+[ "$mode" != run ] || run_binary "${@:2}"
+
 # The tests that the last ./test.sh has passed in full, as lines of BINARY TEST.
 passed_in_full="$target/passed/tests"
 # Holds the temporary files of this run, so that none outlives it.
@@ -39,29 +50,27 @@ mkdir "$scratch/tests"
 export VIVACE_TEST_SKIPPED="$scratch/skipped"
 : >"$VIVACE_TEST_SKIPPED"
 
-export CARGO_TERM_COLOR="${CARGO_TERM_COLOR:-never}"
-# sccache cannot call this wrapper. That is one reason why .cargo/config.toml does not set it; the other is that its path would
-# change the release binary.
-export RUSTC_WORKSPACE_WRAPPER="$PWD/.config/rustc-for-tests.sh" RUSTC_WRAPPER=
-if [ "$mode" != quick ] && [ "${CI:-}" = true ]; then export VIVACE_TEST_NO_SKIPS=1; fi
+if [[ ! "$mode" =~ quick|only ]] && [ "${CI:-}" = true ]; then export VIVACE_TEST_NO_SKIPS=1; fi
 # The tests' servers are on loopback, which a proxy cannot reach.
 export no_proxy="localhost,127.0.0.1,::1,${no_proxy:-${NO_PROXY:-}}"
 export NO_PROXY="$no_proxy"
 # Many tests mostly wait for servers.
 export NEXTEST_TEST_THREADS="${NEXTEST_TEST_THREADS:-$((2 * $(nproc)))}"
 
-# step NAME MINUTES: ends the step before, and begins one that should take no longer on 2 CPUs.
+# step NAME MINUTES: ends the step before, and begins one that should take no longer on 2 slow CPUs with an empty
+# target folder. With 0 minutes it has no budget.
 table="" results="" failed="" name="" began=0 budget=0
 end_step() {
   [ -n "$name" ] || return 0
   local took=$((SECONDS - began)) mark=""
-  [ "$took" -le $((budget * 60)) ] || mark="  over its budget"
-  table+="$(printf '%-28s %5d s of %5d%s' "$name" "$took" $((budget * 60)) "$mark")"$'\n'
+  [ "$budget" = 0 ] || printf -v mark ' of %5d' $((budget * 60))
+  [ "$budget" = 0 ] || [ "$took" -le $((budget * 60)) ] || mark+="  over its budget"
+  table+="$(printf '%-28s %5d s%s' "$name" "$took" "$mark")"$'\n'
 }
 step() {
   end_step
   name="$1" budget="$2" began=$SECONDS
-  printf '\n== %s (%ss; %s min)\n' "$name" "$SECONDS" "$budget"
+  printf '\n== %s (%ss)\n' "$name" "$SECONDS"
 }
 
 end_tree() {
@@ -108,15 +117,27 @@ build_for_nextest() {
   cargo-nextest nextest list --workspace --list-type binaries-only --message-format json >"$scratch/binaries.json"
 }
 
-clippy() { cargo clippy --workspace --all-targets --features vivace/glommio -q -- -D warnings; }
+clippy() { cargo clippy --workspace --all-targets -q -- -D warnings; }
 
 # Checks the features of `cargo build`, which has no simulators. The tests' build always has them.
 default_build() { cargo clippy -p vivace -q -- -A clippy::all -D warnings; }
 
 instruction_counts() { ./bench/guard/run.sh; }
 
-# With --examples, cargo resolves features as it does for the tests, and reuses their build.
-build_binaries() { cargo build -q --workspace --bin vivace --bin vivace-load --examples; }
+# Once in a run, since a build in the background may hold cargo's lock later. With --examples, cargo resolves features as it does
+# for the tests, and reuses their build.
+build_binaries() {
+  [ -e "$scratch/binaries-built" ] || cargo build -q --workspace --bin vivace --bin vivace-load --examples || return
+  touch "$scratch/binaries-built"
+}
+
+code_size() {
+  clean_incremental_packages
+  build_binaries
+  ./bench/guard/size.sh "$target/debug/vivace"
+}
+
+browser() { build_binaries && VIVACE_BIN="$target/debug/vivace" ./components/explorer/ui/test.sh short; }
 
 openapi() { build_binaries && VIVACE_BIN="$target/debug/vivace" ./components/openapi/test.sh; }
 
@@ -142,6 +163,9 @@ sources_of() {
 inputs_of() {
   printf '%s\n' test.sh Cargo.toml Cargo.lock .cargo
   case "$1" in
+    code_size) sources_of vivace && printf '%s\n' bench/guard/{size.sh,CODE_SIZE} .config/rustc-for-tests.sh ;;
+    # The explorer, the query API and the demo's data. The soak runs these tests whatever has changed.
+    browser) printf '%s\n' components/{explorer,openapi} {components/query_frontend,protocol,core/causes,core/demo}/src ;;
     default_build) sources_of vivace ;;
     instruction_counts) sources_of vivace-guard && printf '%s\n' bench/guard/{run.sh,INSTRUCTIONS.json} ;;
     openapi) sources_of vivace && printf '%s\n' components/openapi core/testkit/install.sh ;;
@@ -157,18 +181,17 @@ hash_inputs() {
   {
     rustc -V
     inputs_of "$1" | while read -r path; do
-      [ ! -e "$path" ] || find "$path" -type f -not -name '*.pyc' -exec sha256sum {} + | sort
+      [ ! -e "$path" ] || find "$path" -name node_modules -prune -o -type f -not -name '*.pyc' -exec sha256sum {} + | sort
     done
   } | sha256sum
 }
 
-# slow_part PART MINUTES: in the mode `changed`, skips a part that has passed with the same inputs.
-slow_part() {
+# run_if_changed PART: in the mode `changed`, skips a part that has passed with the same inputs.
+run_if_changed() {
   local inputs stamp="$target/passed/$1"
-  step "${1/_/ }" "$2"
   inputs="$(hash_inputs "$1")"
   if [ "$mode" = changed ] && [ "$inputs" = "$(cat "$stamp" 2>/dev/null)" ]; then
-    echo "its inputs have not changed since it last passed"
+    echo "${1/_/ }: its inputs have not changed since it last passed"
     return
   fi
   mkdir -p "$target/passed"
@@ -177,15 +200,28 @@ slow_part() {
   echo "$inputs" >"$stamp"
 }
 
+# slow_part PART MINUTES
+slow_part() {
+  step "${1/_/ }" "$2"
+  run_if_changed "$1"
+}
+
+# Cargo and nextest count a test that has skipped itself as passed.
+count_skipped() { sed 's/: .*//' "$VIVACE_TEST_SKIPPED" | sort -u | wc -l; }
+
 # rust_tests FILE: all but those that the file lists.
 rust_tests() {
-  local filters=() skipped
+  local filters=() skipped host times="$target/test-logs/times-all"
   cargo-nextest nextest list "${prebuilt[@]}" --color never --message-format oneline | grep -vxFf "$1" >"$scratch/selected"
   [ ! -s "$1" ] || mapfile -t filters < <(awk '{ print "--filterset=binary_id(=" $1 ") & test(=" $2 ")" }' "$scratch/selected")
-  nextest "${prebuilt[@]}" "${filters[@]}"
-  # nextest counts a test that has skipped itself as passed.
-  skipped="$(sed 's/: .*//' "$VIVACE_TEST_SKIPPED" | sort -u | wc -l)"
-  results="Rust: $(($(wc -l <"$scratch/selected") - skipped)) passed, 0 failed, $skipped skipped"$'\n'
+  mkdir -p "${times%/*}"
+  : >"$times"
+  host="$(rustc --print host-tuple)"
+  VIVACE_TEST_TIMES="$times" nextest --config "target.$host.runner=['$PWD/.ci/timed-test.sh']" "${prebuilt[@]}" "${filters[@]}"
+  LC_ALL=C sort -k2,2rn -o "$times" "$times"
+  skipped="$(count_skipped)"
+  results="Seconds and CPU seconds of the costliest tests; $times has all:"$'\n'"$(sed 's/^/  /; 10q' "$times")"$'\n\n'
+  results+="Rust: $(($(wc -l <"$scratch/selected") - skipped)) passed, 0 failed, $skipped skipped"$'\n'
 }
 
 linters() {
@@ -219,34 +255,24 @@ run_all() {
   step "format" 1
   cargo fmt --all -- --check
 
-  step "build" 15
+  step "build" 25
   install_nextest
   build_for_nextest
   # The linters don't depend on timing, and get the CPU that the installs and the tests leave.
   in_background clippy 19
 
-  step "code size" 1
-  ./bench/guard/size.sh "$target/debug/vivace"
-
   step "clients and servers" 5
   await install_servers
   export_servers
 
-  step "explorer types, unit tests" 1
+  step "explorer types, unit tests" 2
   ./components/explorer/ui/test.sh quick
   in_background linters 19
 
-  step "tests" 18
+  step "tests" 22
   rust_tests "${1:-/dev/null}"
 
-  step "explorer in a browser" 6
-  if [ -n "${VIVACE_TEST_BROWSER:-}" ]; then
-    VIVACE_BIN="$target/debug/vivace" ./components/explorer/ui/test.sh short
-  else
-    echo "SKIPPED components/explorer/ui/test.sh short: no browser" >>"$VIVACE_TEST_SKIPPED"
-  fi
-
-  step "linters, alerts" 3
+  step "linters, alerts" 9
   [ -n "${VIVACE_TEST_PROMETHEUS:-}" ] || echo "SKIPPED deploy/prometheus/test.sh quick: no promtool" >>"$VIVACE_TEST_SKIPPED"
   await linters
   await clippy
@@ -258,14 +284,23 @@ run_rest() {
   run_all "$passed_in_full"
 }
 
+parts_without_timing() {
+  run_if_changed instruction_counts
+  run_if_changed default_build
+}
+
 run_changed() {
-  slow_part default_build 3
-  slow_part instruction_counts 4
+  slow_part code_size 1
+  # These only compute, and get the CPU that the other parts leave.
+  in_background parts_without_timing 19
+  slow_part browser 12
   slow_part openapi 2
   slow_part workflow 1
   slow_part chart 2
   slow_part image 2
   slow_part packages 2
+  step "instructions, default build" 7
+  await parts_without_timing
 }
 
 run_full() {

@@ -61,12 +61,12 @@ Left out. ./test.sh rest runs these, and ./test.sh all runs everything at once:
   $slow slow tests, which .config/quick-tests.txt lists
   $skipped tests that this user or kernel cannot run, named above
   the usual seeds of $reduced tests, which passed with fewer or other ones
-  the explorer's tests, the alerts and the linters
-./test.sh soak has the long runs. Each test's outcome is in $logs/outcomes.
+  the explorer's unit tests, the alerts and the linters
+./test.sh full adds a browser, and ./test.sh soak has the long runs. $logs has each test's outcome and time.
 
 END
   sed -n 's/^failed /FAILED /p' "$logs/outcomes"
-  [ "$failures" = 0 ] || echo "to replay one: VIVACE_TEST_REDUCED=/dev/null PROPTEST_RNG_SEED=$PROPTEST_RNG_SEED cargo test -p CRATE TEST"
+  [ "$failures" = 0 ] || echo "to replay one: VIVACE_TEST_REDUCED=/dev/null PROPTEST_RNG_SEED=$PROPTEST_RNG_SEED ./test.sh only TEST"
   echo "$((passed + reduced)) passed, $failures failed, $((slow + no_server + skipped)) skipped"
 }
 
@@ -79,10 +79,10 @@ run_quick() {
   rm -rf "$logs" "$passed_in_full"
   mkdir -p "$logs" "$target/passed"
 
-  step "build" 15
+  step "build" 25
   build_executables "$scratch/executables"
 
-  step "tests" 7
+  step "tests" 9
   cpus="$(nproc)"
   # This one measures milliseconds, and runs alone.
   run_executables 1 '^vivace-shards::liveness'
@@ -90,6 +90,7 @@ run_quick() {
   run_executables $((cpus > 12 ? 6 : cpus > 4 ? cpus / 2 : 2)) -v '^vivace-shards::liveness'
 
   cat "$logs"/*.outcomes >"$logs/outcomes"
+  LC_ALL=C sort -rn "$logs"/*.times >"$logs/times"
   sed -n 's/^skipped /SKIPPED /p' "$logs/outcomes" >"$VIVACE_TEST_SKIPPED"
   results="$(summarize_outcomes)"$'\n'
   [ "$(count_outcomes failed)" = 0 ]

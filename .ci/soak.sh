@@ -4,7 +4,7 @@
 
 # Those that run for as long as they may come last, and share the time that the others leave.
 soak_parts='
-explorer      the tests of looks and speed, in a browser
+explorer      all tests in a browser, also those of looks and speed
 cluster       a large cluster in one trouble after the other
 upgrade       rolling upgrades from the last release and rollbacks, of microservices and of three replicas
 processes     the other ignored tests with real processes: rolling restarts, brokers that go away, an incident
@@ -157,6 +157,7 @@ install_go() {
 
 soak_peers() {
   local status=0
+  cargo clippy -p vivace --all-targets --features glommio -q -- -D warnings || status=1
   nextest -p vivace-shards --features glommio --lib disk:: || status=1
   prepare_tests
   install_go
@@ -168,7 +169,7 @@ soak_peers() {
 
 soak_explorer() {
   prepare_tests
-  VIVACE_BIN="$target/debug/vivace" npm run --prefix components/explorer/ui test:browser -- tests/looks tests/speed tests/application tests/billing
+  VIVACE_BIN="$target/debug/vivace" npm run --prefix components/explorer/ui test:browser
 }
 
 soak_instructions() { instruction_counts; }
@@ -247,7 +248,7 @@ run_soak() {
     [ "$result" != passed ] || continue
     failed+="${failed:+, }$part"
     seed="$(tail -n 1 "$scratch/rounds")"
-    [ -z "$seed" ] || replays+="the last round of $part: VIVACE_SIM_FIRST=$seed PROPTEST_RNG_SEED=$seed cargo test -p CRATE TEST"$'\n'
+    [ -z "$seed" ] || replays+="the last round of $part: VIVACE_SIM_FIRST=$seed PROPTEST_RNG_SEED=$seed ./test.sh only TEST"$'\n'
   done
   results="$replays$results"
   [ -z "$failed" ]

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs one test executable for .ci/quick.sh, with fewer seeds and without its slow tests.
 #   .ci/test-executable.sh LOGS ID FOLDER PATH
-# Writes its output to LOGS/ID.log, and a line `OUTCOME ID TEST` for each test to LOGS/ID.outcomes. The outcomes:
+# Writes its output to LOGS/ID.log, and for each test `SECONDS ID TEST` to LOGS/ID.times and `OUTCOME ID TEST` to LOGS/ID.outcomes:
 #   passed; reduced: passed with fewer seeds; failed; slow; no-server; skipped: for another reason, which follows
 set -euo pipefail
 id="$2" executable="$4" files="$1/${2//[:\/]/_}" selection="$PWD/.config/quick-tests.txt"
@@ -10,7 +10,7 @@ cd "$3"
 export CARGO_MANIFEST_DIR="$3" VIVACE_TEST_SKIPPED="$files.skipped" VIVACE_TEST_REDUCED="$files.reduced"
 export RUST_TEST_THREADS="${RUST_TEST_THREADS:-4}"
 unset RUST_TEST_NOCAPTURE
-touch "$files".{log,skipped,reduced}
+touch "$files".{log,skipped,reduced,times}
 
 list() { "$executable" --list --format terse "$@" | sed -n 's/: test$//p'; }
 list --ignored >"$files.ignored"
@@ -27,17 +27,20 @@ list | awk -v id="$id" '
 status=0
 mapfile -t tests < <(sed -n 's/^run //p' "$files.tests")
 if [ "${#tests[@]}" != 0 ]; then
-  timeout --foreground "${timeout_minutes}m" "$executable" --color never --exact "${tests[@]}" >"$files.log" 2>&1 || status=$?
+  # The harness reports times only with an unstable option, which this variable allows.
+  RUSTC_BOOTSTRAP=1 timeout --foreground "${timeout_minutes}m" "$executable" -Z unstable-options --report-time --color never \
+    --exact "${tests[@]}" >"$files.log" 2>&1 || status=$?
   # A test may have ended the process early.
   [ "$status" != 0 ] || grep -aq "^test result: ok\. ${#tests[@]} passed" "$files.log" || status=1
 fi
 [ "$status" != 124 ] || echo "timed out after $timeout_minutes minutes" >>"$files.log"
 
 # What is printed is collected first, so that the output of two executables does not mix.
-summary="$(awk -v id="$id" -v status="$status" -v outcomes="$files.outcomes" -v seconds="$SECONDS" '
+summary="$(awk -v id="$id" -v status="$status" -v outcomes="$files.outcomes" -v times="$files.times" -v seconds="$SECONDS" '
   function record(outcome, text) { print outcome, id, text >outcomes; count[outcome]++ }
   FILENAME ~ /log$/ && /^test .* \.\.\. ok/ { ok[$2] = 1 }
   FILENAME ~ /log$/ && /^test .* \.\.\. FAILED/ { failed[$2] = 1 }
+  FILENAME ~ /log$/ && /^test .* <[0-9.]+s>$/ { printf "%.2f %s %s\n", substr($NF, 2), id, $2 >times }
   FILENAME ~ /reduced$/ { reduced[$0] = reported[$0] = 1 }
   FILENAME ~ /skipped$/ && $1 == "SKIPPED" { test = $2; sub(/:$/, "", test); reported[test] = 1; reason[test] = substr($0, length("SKIPPED ") + 1) }
   FILENAME ~ /tests$/ {

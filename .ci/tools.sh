@@ -33,7 +33,7 @@ missing_tools() {
   for program in make:make curl:curl awk:gawk xargs:findutils; do
     have "${program%:*}" || echo "${program%:*}: $(package "${program#*:}" "${program#*:}")"
   done
-  [ "$mode" != quick ] || return 0
+  [[ ! "$mode" =~ quick|only|run ]] || return 0
 
   cargo fmt --version >/dev/null 2>&1 || echo "rustfmt: rustup component add rustfmt"
   cargo clippy --version >/dev/null 2>&1 || echo "clippy: rustup component add clippy"
@@ -44,6 +44,7 @@ missing_tools() {
   have git || echo "git: $(package git git)"
   # Most parts of the soak need none of these, and the others check for themselves.
   [ "$mode" != soak ] || return 0
+  has_browser || echo "Chromium or Chrome, for the explorer: $(package chromium chromium)"
   have valgrind || echo "valgrind: $(package valgrind valgrind)"
   have micromamba || { have helm && have actionlint && have docker; } || echo "helm, actionlint and Docker Compose, or micromamba to install them"
   have dpkg-query || echo "Debian or Ubuntu, for the tests of the image and the packages"
@@ -70,7 +71,7 @@ check_tools() {
 
 check_disk() {
   local free_gb needed_gb=10
-  [ "$mode" != quick ] || needed_gb=6
+  [[ ! "$mode" =~ quick|only|run ]] || needed_gb=6
   # Most of it is for the build.
   [ ! -e "$target/passed/tests" ] || needed_gb=$((needed_gb - 4))
   free_gb="$(df -Pk "$target" | awk 'NR == 2 { print int($4 / 1048576) }')"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Compares the machine code in the test build's binary with CODE_SIZE. Exit code 1: it has grown by more than 3 %.
-#   bench/guard/size.sh BINARY             BINARY is target/debug/vivace as ./test.sh builds it
+#   bench/guard/size.sh BINARY             BINARY is target/debug/vivace as ./test.sh changed builds it
 #   bench/guard/size.sh BINARY --record    writes the size down instead
 set -euo pipefail
 record="$(dirname "$0")/CODE_SIZE"

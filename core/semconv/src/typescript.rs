@@ -9,7 +9,7 @@ const TABLE: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
     "/../../components/explorer/ui/src/semconv/table.ts"
 );
-const REGENERATE: &str = "UPDATE_EXPECT=1 cargo test -p vivace-semconv";
+const REGENERATE: &str = "UPDATE_EXPECT=1 ./test.sh only -p vivace-semconv";
 
 macro_rules! exports {
     ($($list:ident),*) => {

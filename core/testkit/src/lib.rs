@@ -30,3 +30,21 @@ pub use wait::{PATIENCE, eventually};
 pub type Error = Box<dyn std::error::Error + Send + Sync>;
 /// What tests and their helpers return.
 pub type Result<T = ()> = std::result::Result<T, Error>;
+
+/// `.config/rustc-for-tests.sh` changes the flags on which these checks depend.
+#[cfg(test)]
+mod checks_of_the_test_build {
+    use std::hint::black_box;
+
+    #[test]
+    #[should_panic(expected = "is checked")]
+    fn debug_assertions_are_on() {
+        debug_assert!(black_box(false), "is checked");
+    }
+
+    #[test]
+    #[should_panic(expected = "overflow")]
+    fn overflows_panic() {
+        black_box(black_box(u8::MAX) + 1);
+    }
+}

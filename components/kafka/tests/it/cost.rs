@@ -45,7 +45,7 @@ fn cpu() -> Result<Duration> {
 }
 
 #[test]
-#[ignore = "measures: cargo test -p vivace-kafka cost -- --ignored --nocapture"]
+#[ignore = "measures: ./test.sh only -p vivace-kafka cost -- --ignored --nocapture"]
 fn cost() -> Result {
     with_cluster(async |cluster| {
         use ProducerCompression::{Gzip, Lz4, None, Snappy, Zstd};

@@ -183,7 +183,7 @@ async fn retried<T, F: Future<Output = std::result::Result<T, Error>>>(
     }
 }
 
-/// Needs a gigabyte of memory: `cargo test -p vivace-kafka three -- --ignored`.
+/// Needs a gigabyte of memory: `./test.sh only -p vivace-kafka three -- --ignored`.
 #[test]
 #[ignore = "three nodes are too much for a small machine beside other tests"]
 fn one_of_three_nodes_may_go() -> Result {

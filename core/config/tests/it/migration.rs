@@ -6,7 +6,7 @@ use vivace_config::KeyInfo;
 
 use crate::reference::{code, inactive, keys, row, table};
 
-const REGENERATE: &str = "UPDATE_EXPECT=1 cargo test -p vivace-config migration";
+const REGENERATE: &str = "UPDATE_EXPECT=1 ./test.sh only -p vivace-config migration";
 const END: &str = "<!-- End of generated tables. -->";
 
 /// The widest section around a key in which every key is inactive for the same reason; or the key itself.

@@ -1,4 +1,4 @@
-// Generated from core/semconv by `UPDATE_EXPECT=1 cargo test -p vivace-semconv`.
+// Generated from core/semconv by `UPDATE_EXPECT=1 ./test.sh only -p vivace-semconv`.
 export const CALLEE: string[] = ["peer.service", "service.peer.name", "server.service.name"]
 export const HOST: string[] = ["server.address", "net.peer.name"]
 export const URL: string[] = ["url.full", "http.url"]

@@ -11,7 +11,7 @@ use vivace_config::{Config, Effect, Field, KeyInfo, Mode};
 use self::blocks::{BLOCKS, inherit};
 
 const INTRODUCTION: &str = include_str!("introduction.md");
-const REGENERATE: &str = "UPDATE_EXPECT=1 cargo test -p vivace-config reference";
+const REGENERATE: &str = "UPDATE_EXPECT=1 ./test.sh only -p vivace-config reference";
 
 const TEMPO: &str = "Tempo";
 const VIVACE: &str = "Vivace";
