@@ -132,7 +132,7 @@ build_binaries() {
 }
 
 code_size() {
-  clean_incremental_packages
+  remove_incremental_outputs
   build_binaries
   ./bench/guard/size.sh "$target/debug/vivace"
 }

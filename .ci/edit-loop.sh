@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2154,SC2034
 # `./test.sh only` and `./test.sh run`, which source this file. Both use the build of ./test.sh, and compile edits incrementally.
 
-# .config/rustc-for-tests.sh keeps its caches there, and a file for each package that it has compiled incrementally.
+# .config/rustc-for-tests.sh keeps its caches there.
 incremental_folder="$target/incremental"
 
 # packages_mentioning NAME: those that have the last part of a test's name, such as `b` of `a::b`, in a Rust file or its path.
@@ -55,13 +55,12 @@ run_binary() {
   cd "$called_from" && exec "$target/debug/vivace" "$@"
 }
 
-# Incremental compilation copies code into many codegen units. This lets the next build compile such packages as CI does.
-clean_incremental_packages() {
-  local marker
-  for marker in "$incremental_folder"/packages/*; do
-    [ -e "$marker" ] || continue
-    # The package may have been renamed since.
-    cargo clean -q --package "${marker##*/}" 2>/dev/null || true
-    rm "$marker"
+# Incremental compilation copies code into many codegen units. This makes the next build compile such crates as CI does.
+# `cargo clean -p` would also remove the test executables of all other crates, which have the same name.
+remove_incremental_outputs() {
+  local marker crate
+  for marker in "$target"/debug/deps/*.incremental; do
+    crate="$(basename "$marker" .incremental)"
+    rm -f "$target/debug/deps/"{"lib$crate.rlib","$crate"} "$marker"
   done
 }

@@ -27,9 +27,12 @@ if [ -n "$out_dir" ] && ! grep -rqs --include='*.rs' unsafe_code "$CARGO_MANIFES
 fi
 
 # In ./test.sh only and run, a crate that has been compiled before is compiled incrementally. A first build would only be slower.
-if [ -n "${VIVACE_INCREMENTAL:-}" ] && [ -e "$out_dir/${CARGO_CRATE_NAME:-}$suffix.d" ]; then
-  arguments+=(-C "incremental=$VIVACE_INCREMENTAL/cache" -C codegen-units=256)
-  mkdir -p "$VIVACE_INCREMENTAL/packages"
-  [ -n "$is_test" ] || : >"$VIVACE_INCREMENTAL/packages/$CARGO_PKG_NAME"
+# An empty file beside its output says so, for `remove_incremental_outputs` of .ci/edit-loop.sh.
+output="$out_dir/${CARGO_CRATE_NAME:-}$suffix"
+if [ -n "${VIVACE_INCREMENTAL:-}" ] && [ -e "$output.d" ]; then
+  arguments+=(-C "incremental=$VIVACE_INCREMENTAL" -C codegen-units=256)
+  [ -n "$is_test" ] || : >"$output.incremental"
+elif [ -e "$output.incremental" ]; then
+  rm "$output.incremental"
 fi
 exec "${arguments[@]}"
