@@ -122,7 +122,10 @@ clippy() { cargo clippy --workspace --all-targets -q -- -D warnings; }
 # Checks the features of `cargo build`, which has no simulators. The tests' build always has them.
 default_build() { cargo clippy -p vivace -q -- -A clippy::all -D warnings; }
 
-instruction_counts() { ./bench/guard/run.sh; }
+# Cargo hashes the wrapper's path, so with it a release build would share no crate with `cargo build --release`.
+without_test_wrapper() { env -u RUSTC_WORKSPACE_WRAPPER "$@"; }
+
+instruction_counts() { without_test_wrapper ./bench/guard/run.sh; }
 
 # Once in a run, since a build in the background may hold cargo's lock later. With --examples, cargo resolves features as it does
 # for the tests, and reuses their build.

@@ -187,7 +187,7 @@ soak_packages() {
 }
 
 # The part `packages` packages the tests' binary.
-soak_dist() { ./deploy/packages/build.sh --formats tar --output "$scratch/packages"; }
+soak_dist() { without_test_wrapper ./deploy/packages/build.sh --formats tar --output "$scratch/packages"; }
 
 # run_part NAME: runs it until `deadline` at most, and adds its row to `results`. Sets `result`.
 run_part() {

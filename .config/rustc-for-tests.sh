@@ -9,6 +9,9 @@ for index in "${!arguments[@]}"; do
   esac
 done
 
+# Other profiles, and Cargo's questions about the compiler, must get none of the flags below.
+[[ "$out_dir" == */debug/deps ]] || exec "$@"
+
 # Test executables compile at opt-level 0 in a quarter of the time, while the libraries that they link keep their level.
 if [ -n "$is_test" ]; then
   case "$CARGO_PKG_NAME $CARGO_CRATE_NAME" in
@@ -22,7 +25,7 @@ fi
 
 # With debug assertions, rustc also checks the preconditions of every unsafe call inside the standard library's generic code. Only
 # unsafe code can break those, so packages without any do without. They keep `debug_assert!` and the checks for overflow.
-if [ -n "$out_dir" ] && ! grep -rqs --include='*.rs' unsafe_code "$CARGO_MANIFEST_DIR"/{src,tests}; then
+if ! grep -rqs --include='*.rs' unsafe_code "$CARGO_MANIFEST_DIR"/{src,tests}; then
   arguments+=(-C debug-assertions=off -C overflow-checks=on --cfg debug_assertions -A explicit_builtin_cfgs_in_flags)
 fi
 
@@ -35,4 +38,7 @@ if [ -n "${VIVACE_INCREMENTAL:-}" ] && [ -e "$output.d" ]; then
 elif [ -e "$output.incremental" ]; then
   rm "$output.incremental"
 fi
-exec "${arguments[@]}"
+"${arguments[@]}" || exit
+
+# As one of the crate's sources, this file makes Cargo compile it again when the flags above change.
+sed -i '1s|$| .config/rustc-for-tests.sh|' "$output.d"
