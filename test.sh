@@ -4,7 +4,7 @@
 #   ./test.sh only [-p CRATE]... [NAME]... [-- OPTION...]   the tests of some crates, or by name, on the same build. Fast after an edit
 #   ./test.sh run [ARGUMENT...]   runs the server of that build, as in ./test.sh run demo
 #   ./test.sh all        all seeds, real servers and the linters. Installs them into the target folder
-#   ./test.sh rest       the same, without the tests that the last ./test.sh has passed in full
+#   ./test.sh rest       the same, without the tests that the last ./test.sh has passed in full, or that have passed and not changed since
 #   ./test.sh full       all, then the slow parts: code size, a browser, the default build, instruction counts, OpenAPI, workflow, chart, image, packages
 #   ./test.sh changed    only those slow parts whose inputs have changed since they last passed
 #   ./test.sh soak [PART...]   long runs with new seeds: 45 minutes for a part at most, and 4 hours for all
@@ -24,6 +24,8 @@ esac
 source .ci/tools.sh
 # shellcheck source=.ci/quick.sh
 source .ci/quick.sh
+# shellcheck source=.ci/changed-inputs.sh
+source .ci/changed-inputs.sh
 if [ "$mode" = soak ]; then
   # shellcheck source=.ci/soak.sh
   source .ci/soak.sh
@@ -140,6 +142,8 @@ code_size() {
   ./bench/guard/size.sh "$target/debug/vivace"
 }
 
+explorer_checks() { ./components/explorer/ui/test.sh quick; }
+
 browser() { build_binaries && VIVACE_BIN="$target/debug/vivace" ./components/explorer/ui/test.sh short; }
 
 openapi() { build_binaries && VIVACE_BIN="$target/debug/vivace" ./components/openapi/test.sh; }
@@ -155,54 +159,6 @@ chart() { deploy helm quick; }
 image() { deploy image quick; }
 packages() { deploy packages quick; }
 
-# sources_of PACKAGE: the manifests and sources of a crate and of the workspace's crates that it links.
-sources_of() {
-  local crate
-  cargo tree -p "$1" -e normal,build --prefix none | sed -n 's/^[^(]*(\(proc-macro) (\)\?\(\/[^)]*\)).*/\2/p' | sort -u |
-    while read -r crate; do printf '%s\n' "$crate"/{Cargo.toml,build.rs,src}; done
-}
-
-# inputs_of PART: the files and folders that its result depends on.
-inputs_of() {
-  printf '%s\n' test.sh Cargo.toml Cargo.lock .cargo
-  case "$1" in
-    code_size) sources_of vivace && printf '%s\n' bench/guard/{size.sh,CODE_SIZE} .config/rustc-for-tests.sh ;;
-    # The explorer, the query API and the demo's data. The soak runs these tests whatever has changed.
-    browser) printf '%s\n' components/{explorer,openapi} {components/query_frontend,protocol,core/causes,core/demo}/src ;;
-    default_build) sources_of vivace ;;
-    instruction_counts) sources_of vivace-guard && printf '%s\n' bench/guard/{run.sh,INSTRUCTIONS.json} ;;
-    openapi) sources_of vivace && printf '%s\n' components/openapi core/testkit/install.sh ;;
-    workflow) printf '%s\n' .github .ci/lint ;;
-    chart) printf '%s\n' deploy docs/operate/kubernetes.md core/testkit/install.sh core/config/src components/*/src components/*/*/src ;;
-    image | packages) printf '%s\n' deploy docs .ci/lint core/testkit/install.sh LICENSE shards core/config/src components/vivace/src \
-      components/explorer/dist components/{vivace,kafka}/Cargo.toml bench/Cargo.toml bench/src/{bin,load} ;;
-  esac
-}
-
-hash_inputs() {
-  local path
-  {
-    rustc -V
-    inputs_of "$1" | while read -r path; do
-      [ ! -e "$path" ] || find "$path" -name node_modules -prune -o -type f -not -name '*.pyc' -exec sha256sum {} + | sort
-    done
-  } | sha256sum
-}
-
-# run_if_changed PART: in the mode `changed`, skips a part that has passed with the same inputs.
-run_if_changed() {
-  local inputs stamp="$target/passed/$1"
-  inputs="$(hash_inputs "$1")"
-  if [ "$mode" = changed ] && [ "$inputs" = "$(cat "$stamp" 2>/dev/null)" ]; then
-    echo "${1/_/ }: its inputs have not changed since it last passed"
-    return
-  fi
-  mkdir -p "$target/passed"
-  rm -f "$stamp"
-  "$1"
-  echo "$inputs" >"$stamp"
-}
-
 # slow_part PART MINUTES
 slow_part() {
   step "${1/_/ }" "$2"
@@ -214,17 +170,25 @@ count_skipped() { sed 's/: .*//' "$VIVACE_TEST_SKIPPED" | sort -u | wc -l; }
 
 # rust_tests FILE: all but those that the file lists.
 rust_tests() {
-  local filters=() skipped host times="$target/test-logs/times-all"
-  cargo-nextest nextest list "${prebuilt[@]}" --color never --message-format oneline | grep -vxFf "$1" >"$scratch/selected"
+  local filters=() selected unchanged skipped host times="$target/test-logs/times-all"
+  cargo-nextest nextest list "${prebuilt[@]}" --color never --message-format oneline | grep -vxFf "$1" >"$scratch/remaining"
+  fingerprint_executables >"$scratch/fingerprints"
+  without_unchanged_executables "$scratch/fingerprints" <"$scratch/remaining" >"$scratch/selected"
+  selected="$(wc -l <"$scratch/selected")"
+  unchanged=$(($(wc -l <"$scratch/remaining") - selected))
   [ ! -s "$1" ] || mapfile -t filters < <(awk '{ print "--filterset=binary_id(=" $1 ") & test(=" $2 ")" }' "$scratch/selected")
-  mkdir -p "${times%/*}"
+  mkdir -p "${times%/*}" "$target/passed"
+  # If a test fails in this mode, `rest` must not take it for passed.
+  [ "$mode" = rest ] || rm -f "$target/passed/executables"
   : >"$times"
   host="$(rustc --print host-tuple)"
   VIVACE_TEST_TIMES="$times" nextest --config "target.$host.runner=['$PWD/.ci/timed-test.sh']" "${prebuilt[@]}" "${filters[@]}"
   LC_ALL=C sort -k2,2rn -o "$times" "$times"
   skipped="$(count_skipped)"
+  [ "$skipped" != 0 ] || cp "$scratch/fingerprints" "$target/passed/executables"
   results="Seconds and CPU seconds of the costliest tests; $times has all:"$'\n'"$(sed 's/^/  /; 10q' "$times")"$'\n\n'
-  results+="Rust: $(($(wc -l <"$scratch/selected") - skipped)) passed, 0 failed, $skipped skipped"$'\n'
+  [ "$unchanged" = 0 ] || results+="$unchanged tests were skipped because they have passed with the same executable and inputs."$'\n'
+  results+="Rust: $((selected - skipped)) passed, 0 failed, $((skipped + unchanged)) skipped"$'\n'
 }
 
 linters() {
@@ -269,7 +233,7 @@ run_all() {
   export_servers
 
   step "explorer types, unit tests" 2
-  ./components/explorer/ui/test.sh quick
+  run_if_changed explorer_checks
   in_background linters 19
 
   step "tests" 22

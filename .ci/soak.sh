@@ -169,6 +169,7 @@ soak_peers() {
 
 soak_explorer() {
   prepare_tests
+  npm ci --prefix components/explorer/ui --no-fund --no-audit
   VIVACE_BIN="$target/debug/vivace" npm run --prefix components/explorer/ui test:browser
 }
 

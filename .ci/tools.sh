@@ -118,7 +118,6 @@ install_servers() {
     fi
   done
   mv "$scratch/test.env" "$target/test.env"
-  npm ci --prefix components/explorer/ui --no-fund --no-audit
 }
 
 # shellcheck source=/dev/null
