@@ -28,7 +28,6 @@ use vivace_protocol::internal::{Cost, ScanReason};
 use vivace_protocol::trace::Fragment;
 use vivace_shards::memory::{Charge, Kind, try_charge};
 use vivace_shards::time::Instant;
-use vivace_sort::ColdSort;
 
 use self::turn::Turn;
 use crate::Error;
@@ -371,7 +370,7 @@ impl Querier {
         };
         let part_of = |id: &TraceId| (bloom::shard_of(*id, meta.bloom_shard_count()), *id);
         let mut by_part: Vec<_> = ids.iter().map(part_of).collect();
-        by_part.cold_sort();
+        by_part.sort_unstable();
         let parts =
             stream::iter(by_part.chunk_by(|one, other| one.0 == other.0)).map(async |ids| {
                 let filter = block.filter_part(ids[0].0).await?;
@@ -383,7 +382,7 @@ impl Querier {
             Err(error) if error.damaged_block().is_some() => ids.to_vec(),
             admitted => admitted?,
         };
-        admitted.cold_sort();
+        admitted.sort_unstable();
         Ok(admitted)
     }
 

@@ -242,7 +242,7 @@ async fn joined(directory: &Directory, ids: &[TraceId]) -> Vec<Joined> {
         cursors.extend(some.iter().map(|id| (*id, directory.find(*id))));
         breathe().await;
     }
-    cursors.cold_sort_by_key(|(_, cursor)| cursor.page());
+    cursors.sort_unstable_by_key(|(_, cursor)| cursor.page());
     let mut all: Vec<Joined> = Vec::new();
     for (id, cursor) in cursors {
         let start = cursor.page().unwrap_or(0);

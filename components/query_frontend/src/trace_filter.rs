@@ -3,7 +3,6 @@
 use std::collections::{HashSet, VecDeque};
 
 use vivace_protocol::tempopb::{PartialStatus, TraceByIdResponse};
-use vivace_sort::ColdSort;
 
 use crate::by_id::Stub;
 use crate::params::TraceFilter;
@@ -62,7 +61,7 @@ async fn walk(
     let mut by_key: Vec<(u64, usize)> = keys
         .filter(|&(key, at): &(u64, usize)| key != 0 && !starts[at])
         .collect();
-    by_key.cold_sort();
+    by_key.sort_unstable();
     let mut seen = starts.to_vec();
     let starts = (0..spans.len()).filter(|at| starts[*at]);
     let mut queue: VecDeque<(usize, u32)> = starts.map(|at| (at, 0)).collect();

@@ -14,7 +14,6 @@ use vivace_sampling::POLICY_ATTRIBUTE;
 use vivace_semconv::keys::DATABASE_STATEMENT;
 use vivace_semconv::kind::{CONSUMER, SERVER};
 use vivace_shards::breathe;
-use vivace_sort::ColdSort;
 use vivace_traceql::Intrinsic;
 
 use super::{Extent, Summarizing, matching};
@@ -243,7 +242,7 @@ impl Summarizing<'_> {
                 let mut wanted = Vec::from_iter(
                     ordered.filter(|(order, _)| profiles.wants(*order, is_affected)),
                 );
-                wanted.cold_sort();
+                wanted.sort_unstable();
                 wanted.truncate(PROFILES[side]);
                 if !wanted.is_empty() {
                     chunk
