@@ -168,24 +168,23 @@ slow_part() {
 # Cargo and nextest count a test that has skipped itself as passed.
 count_skipped() { sed 's/: .*//' "$VIVACE_TEST_SKIPPED" | sort -u | wc -l; }
 
-# rust_tests FILE: all but those that the file lists.
+# rust_tests FILE: all but those that the file lists. The mode `rest` also skips those that have passed with the same fingerprint.
 rust_tests() {
-  local filters=() selected unchanged skipped host times="$target/test-logs/times-all"
+  local filters=() selected unchanged skipped host times="$target/test-logs/times-all" passed_before="$target/passed/fingerprints"
   cargo-nextest nextest list "${prebuilt[@]}" --color never --message-format oneline | grep -vxFf "$1" >"$scratch/remaining"
-  fingerprint_executables >"$scratch/fingerprints"
-  without_unchanged_executables "$scratch/fingerprints" <"$scratch/remaining" >"$scratch/selected"
+  fingerprint_tests "$scratch/remaining" >"$scratch/fingerprinted"
+  mkdir -p "${times%/*}" "${passed_before%/*}"
+  if [ "$mode" = rest ]; then touch "$passed_before"; else : >"$passed_before"; fi
+  grep -vxFf "$passed_before" "$scratch/fingerprinted" >"$scratch/selected"
   selected="$(wc -l <"$scratch/selected")"
   unchanged=$(($(wc -l <"$scratch/remaining") - selected))
   [ ! -s "$1" ] || mapfile -t filters < <(awk '{ print "--filterset=binary_id(=" $1 ") & test(=" $2 ")" }' "$scratch/selected")
-  mkdir -p "${times%/*}" "$target/passed"
-  # If a test fails in this mode, `rest` must not take it for passed.
-  [ "$mode" = rest ] || rm -f "$target/passed/executables"
   : >"$times"
   host="$(rustc --print host-tuple)"
   VIVACE_TEST_TIMES="$times" nextest --config "target.$host.runner=['$PWD/.ci/timed-test.sh']" "${prebuilt[@]}" "${filters[@]}"
   LC_ALL=C sort -k2,2rn -o "$times" "$times"
   skipped="$(count_skipped)"
-  [ "$skipped" != 0 ] || cp "$scratch/fingerprints" "$target/passed/executables"
+  [ "$skipped" != 0 ] || sed '/ always$/d' "$scratch/fingerprinted" >"$passed_before"
   results="Seconds and CPU seconds of the costliest tests; $times has all:"$'\n'"$(sed 's/^/  /; 10q' "$times")"$'\n\n'
   [ "$unchanged" = 0 ] || results+="$unchanged tests were skipped because they have passed with the same executable and inputs."$'\n'
   results+="Rust: $((selected - skipped)) passed, 0 failed, $((skipped + unchanged)) skipped"$'\n'

@@ -14,12 +14,14 @@ inputs_of() {
   printf '%s\n' test.sh Cargo.toml Cargo.lock .cargo
   case "$1" in
     code_size) sources_of vivace && printf '%s\n' bench/guard/{size.sh,CODE_SIZE} .config/rustc-for-tests.sh ;;
-    # The explorer, the query API and the demo's data. The soak runs these tests whatever has changed.
-    browser) printf '%s\n' components/{explorer,openapi} {components/query_frontend,protocol,core/causes,core/demo}/src ;;
+    # The explorer, the APIs that it calls, and its data. The soak runs these tests whatever has changed.
+    browser) printf '%s\n' components/{explorer,openapi} core/anomaly/tests/fixtures core/testkit/{install,browser}.sh protocol/src \
+      components/{gateway,policy_store,query_frontend,query_frontend/io,sampler,sampler/io,vivace}/src \
+      core/{access,anomaly,causes,demo,sampling,skeleton}/src ;;
     explorer_checks) printf '%s\n' components/explorer core/test_data/llm core/columns/tests/trees.txt docs/get-started/sending-traces.md ;;
     # What the executables read while they run. The tests that read Markdown or the explorer's sources are part of every ./test.sh.
     rust_tests) printf '%s\n' .ci .config &&
-      find components core protocol shards -path components/explorer -prune -o -type f -not -name '*.rs' -not -name '*.md' -print ;;
+      find bench/{fuzz,sampling,src} components core protocol shards -path components/explorer -prune -o -type f -not -name '*.rs' -not -name '*.md' -print ;;
     default_build) sources_of vivace ;;
     instruction_counts) sources_of vivace-guard && printf '%s\n' bench/guard/{run.sh,INSTRUCTIONS.json} ;;
     openapi) sources_of vivace && printf '%s\n' components/openapi core/testkit/install.sh ;;
@@ -58,10 +60,9 @@ run_if_changed() {
 # Cargo links the executable again, and with the fixtures, the scripts, and the variables that select servers and seeds.
 fingerprint_executables() {
   local inputs
-  inputs="$({
-    hash_inputs rust_tests
-    env | grep -E '^(VIVACE|PROPTEST)_' | grep -v '^VIVACE_TEST_SKIPPED=' | sort
-  } | sha256sum)"
+  inputs="$(hash_inputs rust_tests)"
+  inputs+="$(env | grep -E '^(VIVACE|PROPTEST)_' | grep -v '^VIVACE_TEST_SKIPPED=' | sort)"
+  inputs="$(sha256sum <<<"$inputs")"
   python3 - "$scratch/binaries.json" "${inputs%% *}" <<'END'
 import json, os, sys
 build = json.load(open(sys.argv[1]))
@@ -71,10 +72,9 @@ for name, executable in build["rust-binaries"].items():
 END
 }
 
-# without_unchanged_executables FINGERPRINTS: filters lines of `ID TEST`. Only the mode `rest` drops any.
-without_unchanged_executables() {
-  local record="$target/passed/executables"
-  [ "$mode" = rest ] && [ -e "$record" ] || record=/dev/null
-  awk 'FILENAME == ARGV[1] { passed[$0] = 1; next } FILENAME == ARGV[2] { unchanged[$1] = $0 in passed; next } !unchanged[$1]' \
-    "$record" "$1" -
+# fingerprint_tests FILE: appends its executable's fingerprint, or `always`, to each line of `ID TEST`.
+fingerprint_tests() {
+  fingerprint_executables >"$scratch/fingerprints"
+  awk 'FILENAME == ARGV[1] { fingerprint[$1] = $2; next } { print $0, ($1 in fingerprint ? fingerprint[$1] : "always") }' \
+    "$scratch/fingerprints" "$1"
 }

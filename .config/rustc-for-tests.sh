@@ -24,7 +24,8 @@ if [ -n "$is_test" ]; then
 fi
 
 # With debug assertions, rustc also checks the preconditions of every unsafe call inside the standard library's generic code. Only
-# unsafe code can break those, so packages without any do without. They keep `debug_assert!` and the checks for overflow.
+# unsafe code can break those, so packages without any do without. They keep `debug_assert!` and the checks for overflow. Unsafe
+# code that they inline from another package is checked only by that package's own tests.
 if ! grep -rqs --include='*.rs' unsafe_code "$CARGO_MANIFEST_DIR"/{src,tests}; then
   arguments+=(-C debug-assertions=off -C overflow-checks=on --cfg debug_assertions -A explicit_builtin_cfgs_in_flags)
 fi
