@@ -227,7 +227,7 @@ run_all() {
   # The linters don't depend on timing, and get the CPU that the installs and the tests leave.
   in_background clippy 19
 
-  step "clients and servers" 5
+  step "clients and servers" 6
   await install_servers
   export_servers
 
@@ -259,12 +259,12 @@ run_changed() {
   slow_part code_size 1
   # These only compute, and get the CPU that the other parts leave.
   in_background parts_without_timing 19
-  slow_part browser 12
+  slow_part browser 13
   slow_part openapi 2
   slow_part workflow 1
   slow_part chart 2
   slow_part image 2
-  slow_part packages 2
+  slow_part packages 4
   step "instructions, default build" 7
   await parts_without_timing
 }
