@@ -18,6 +18,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use super::body::Body;
 use super::guard::{Activity, Guarded, Verdict};
 use super::head::LongQuery;
+use super::idle::ShardConnections;
 use super::metrics;
 use super::options::ServerOptions;
 use super::proxy_protocol::{self, ProxyProtocol};
@@ -26,33 +27,38 @@ use super::rt::{ShardExecutor, ShardTimer};
 use crate::context::driver_name;
 use crate::net::TcpStream;
 use crate::time::{self, Instant};
-use crate::{memory, rand, shutdown};
+use crate::{rand, shutdown};
 
-/// What a connection holds besides its requests: its task, and hyper's buffers in both directions. Charged, never refused:
-/// a full server must still answer that it is.
-const CONNECTION_BYTES: u64 = 24 * 1024;
+/// What the connections of one listener share.
+pub(super) struct Listening {
+    pub router: Rc<Router>,
+    pub options: ServerOptions,
+    pub signal: shutdown::Signal,
+}
 
 /// Serves one connection to its end.
-pub(crate) async fn serve(
-    mut stream: TcpStream,
-    peer: SocketAddr,
-    router: Rc<Router>,
-    options: Rc<ServerOptions>,
-    signal: shutdown::Signal,
-) {
-    let _charge = memory::charge(CONNECTION_BYTES, memory::Kind::Connection);
+pub(super) async fn serve(stream: TcpStream, peer: SocketAddr, server: Rc<Listening>) {
+    let (activity, options) = (Activity::new(server.options.tls.is_some()), &server.options);
+    let served = pin!(open(stream, peer, &server, &activity));
+    if !ShardConnections::of(options).run(&activity, served).await {
+        cut(options, "idle_evicted");
+    }
+}
+
+async fn open(mut stream: TcpStream, peer: SocketAddr, server: &Listening, watch: &Rc<Activity>) {
+    let (options, signal) = (&server.options, &server.signal);
     if let Err(error) = stream.set_nodelay(true) {
         tracing::debug!(%error, %peer, "failed to set TCP_NODELAY");
     }
     let remote = match &options.proxy_protocol {
-        Some(protocol) => proxied(&mut stream, peer, protocol, &options, &signal).await,
+        Some(protocol) => proxied(&mut stream, peer, protocol, options, signal).await,
         None => Some(Remote { peer, proxy: None }),
     };
     let Some(remote) = remote else {
         return;
     };
     let Some(tls) = options.tls.clone() else {
-        return drive(stream, remote, Rc::default(), router, options, signal).await;
+        return drive(stream, remote, Rc::default(), server, watch).await;
     };
     let handshake = tokio_rustls::TlsAcceptor::from(tls).accept(stream);
     // A stopping server waits for requests, and here there is none yet.
@@ -68,13 +74,13 @@ pub(crate) async fn serve(
             let verified = chain.filter(|_| options.verifies_clients);
             let names = verified.and_then(<[_]>::first).map(crate::tls::names);
             let names = names.unwrap_or_default().into();
-            drive(stream, remote, names, router, options, signal).await;
+            drive(stream, remote, names, server, watch).await;
         }
         Ok(Err(error)) => {
             tracing::debug!(%error, %peer, server = options.name, "TLS handshake failed");
-            cut(&options, "tls_handshake");
+            cut(options, "tls_handshake");
         }
-        Err(time::Elapsed) => cut(&options, "tls_timeout"),
+        Err(time::Elapsed) => cut(options, "tls_timeout"),
     }
 }
 
@@ -156,16 +162,14 @@ async fn drive<S>(
     stream: S,
     Remote { peer, proxy }: Remote,
     certificate_names: Rc<[String]>,
-    router: Rc<Router>,
-    options: Rc<ServerOptions>,
-    signal: shutdown::Signal,
+    server: &Listening,
+    activity: &Rc<Activity>,
 ) where
     S: AsyncRead + AsyncWrite + Unpin + 'static,
 {
-    let activity = Activity::new();
+    let options = &server.options;
     let service = service_fn({
-        let activity = Rc::clone(&activity);
-        let options = Rc::clone(&options);
+        let activity = Rc::clone(activity);
         move |request: http::Request<Incoming>| {
             let progress = options.body_progress;
             let has_body = !request.body().is_end_stream();
@@ -181,16 +185,16 @@ async fn drive<S>(
                 open: activity.request(has_body),
                 class: options.class,
             };
-            let router = Rc::clone(&router);
+            let router = Rc::clone(&server.router);
             async move { Ok::<_, Infallible>(router.dispatch(incoming).await) }
         }
     });
-    let builder = builder(&options);
-    let guarded = Guarded::new(stream, Rc::clone(&activity), options.head_limits());
+    let builder = builder(options);
+    let guarded = Guarded::new(stream, Rc::clone(activity), options.head_limits());
     let socket = TokioIo::new(guarded);
     let mut connection = pin!(builder.serve_connection(socket, service));
     let patience = options.patience();
-    let mut stop = signal.wait();
+    let mut stop = server.signal.wait();
     let mut stopping = false;
     // Since when the connection is asked to end.
     let mut farewell: Option<Instant> = None;
@@ -215,7 +219,8 @@ async fn drive<S>(
                 continue;
             }
             let now = Instant::now();
-            if farewell.is_none() && retire_at.is_some_and(|at| now >= at) {
+            let retires = activity.is_evicted.get() || retire_at.is_some_and(|at| now >= at);
+            if farewell.is_none() && retires {
                 farewell = Some(now);
                 cut_at = options.max_age_grace.map(|grace| now + grace);
                 connection.as_mut().graceful_shutdown();
@@ -256,7 +261,7 @@ async fn drive<S>(
     .await;
     if stalled {
         tracing::debug!(%peer, server = options.name, "closing connection: client is too slow");
-        cut(&options, "stalled");
+        cut(options, "stalled");
     }
 }
 

@@ -25,6 +25,10 @@ const PIECE: usize = 4 * 1024;
 /// The requests over which a connection's pauses are averaged.
 const PAUSES: usize = 8;
 
+/// What a connection holds beside its read buffer and its requests, and what TLS adds.
+const CONNECTION_BYTES: u64 = 40 << 10;
+const TLS_BYTES: u64 = 24 << 10;
+
 /// The limits in time of one connection.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Patience {
@@ -61,6 +65,11 @@ enum Next {
 /// Shared by the socket, the requests and the driver of one connection.
 #[derive(Debug)]
 pub(crate) struct Activity {
+    /// Its shard has too many connections, and this one is to close.
+    pub(super) is_evicted: Cell<bool>,
+    has_tls: bool,
+    /// The read buffer that it keeps while it is idle.
+    read_buffer_bytes: Cell<usize>,
     read: Cell<u64>,
     written: Cell<u64>,
     /// The first bytes of the connection, as many as are needed to know HTTP/2's preface.
@@ -83,8 +92,11 @@ pub(crate) struct Activity {
 }
 
 impl Activity {
-    pub(crate) fn new() -> Rc<Self> {
+    pub(crate) fn new(has_tls: bool) -> Rc<Self> {
         Rc::new(Self {
+            is_evicted: Cell::new(false),
+            has_tls,
+            read_buffer_bytes: Cell::new(0),
             read: Cell::new(0),
             written: Cell::new(0),
             preface: Cell::default(),
@@ -126,6 +138,25 @@ impl Activity {
         OpenRequest {
             activity: Rc::clone(self),
             pause: self.pauses.iter().map(Cell::get).sum::<Duration>() / PAUSES as u32,
+        }
+    }
+
+    pub(super) fn memory_bytes(&self) -> u64 {
+        CONNECTION_BYTES + TLS_BYTES * u64::from(self.has_tls) + self.read_buffer_bytes.get() as u64
+    }
+
+    /// Returns for how long it has had no request, and nothing to write.
+    pub(super) fn idle_time(&self) -> Duration {
+        match (self.open.get(), self.blocked.get()) {
+            (0, None) => self.idle_since.get().elapsed(),
+            _ => Duration::ZERO,
+        }
+    }
+
+    /// HTTP/1 keeps its largest buffer, while that of a large HTTP/2 frame goes with its request.
+    fn note_read_buffer(&self, capacity: usize) {
+        if self.is_h2() || capacity > self.read_buffer_bytes.get() {
+            self.read_buffer_bytes.set(capacity);
         }
     }
 
@@ -272,6 +303,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Guarded<S> {
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let this = &mut *self;
+        this.activity.note_read_buffer(buf.capacity());
         if this.activity.next.get() == Next::NewHead && this.activity.open.get() == 0 {
             this.activity.next.set(Next::Head);
             this.head = Head::new(this.limits);

@@ -17,6 +17,7 @@ mod cross_site;
 pub(crate) mod gate;
 mod guard;
 mod head;
+mod idle;
 pub(crate) mod metrics;
 mod options;
 mod path;

@@ -83,6 +83,8 @@ pub struct ServerOptions {
     pub drain_timeout: Duration,
 }
 
+pub(super) const DEFAULT_MAX_CONNECTIONS: usize = 10_000;
+
 /// hyper's smallest read buffer.
 const MIN_HEADER_BYTES: usize = 8 * 1024;
 
@@ -102,7 +104,7 @@ impl Default for ServerOptions {
             max_age_grace: None,
             write_timeout: Duration::from_secs(30),
             body_progress: MinimumProgress::default(),
-            max_connections: 10_000,
+            max_connections: DEFAULT_MAX_CONNECTIONS,
             max_header_bytes: 64 * 1024,
             max_line_bytes: 1024 * 1024,
             h2: Http2Options::default(),

@@ -12,6 +12,7 @@ use futures_util::{FutureExt, StreamExt};
 use vivace_boxed::boxed;
 
 use super::connection;
+use super::idle::ShardConnections;
 use super::metrics;
 use super::options::ServerOptions;
 use super::router::Router;
@@ -20,6 +21,9 @@ use crate::{shutdown, spawn, time};
 
 /// The wait after a failed accept (no file descriptors, for example).
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// The time between two accepts while the shard's connections are above their ceiling.
+const FULL_PAUSE: Duration = Duration::from_millis(10);
+
 /// Failed accepts in a row after which the listener is given up.
 const ACCEPT_FAILURES: u32 = 3000;
 
@@ -75,19 +79,28 @@ pub async fn serve(
     options: ServerOptions,
     signal: shutdown::Signal,
 ) -> Result<(), Error> {
-    let options = Rc::new(options);
+    let server = Rc::new(connection::Listening {
+        router,
+        options,
+        signal,
+    });
+    let options = &server.options;
     let of_process = options.max_connections.saturating_mul(crate::shard_count());
     let limit = i64::try_from(of_process).unwrap_or(i64::MAX);
     metrics::connections_limit(options.name).set(limit);
-    let mut stop = signal.wait();
+    let mut stop = server.signal.wait();
+    let mut accepted_at = time::Instant::now();
     let mut connections = FuturesUnordered::new();
     let mut failures = 0u32;
+    let of_shard = ShardConnections::of(options);
     loop {
         let event = {
             let room = connections.len() < options.connection_limit();
             let mut accept = pin!(async {
                 if failures > 0 {
                     time::sleep(ACCEPT_PAUSE).await;
+                } else if of_shard.is_full() {
+                    time::sleep_until(accepted_at + FULL_PAUSE).await;
                 }
                 listener.accept().await
             });
@@ -109,15 +122,9 @@ pub async fn serve(
             Event::Stop => break,
             Event::Ended => {}
             Event::Accepted(Ok((stream, peer))) => {
-                failures = 0;
+                (failures, accepted_at) = (0, time::Instant::now());
                 let open = Open::new(options.name);
-                let served = connection::serve(
-                    stream,
-                    peer,
-                    Rc::clone(&router),
-                    Rc::clone(&options),
-                    signal.clone(),
-                );
+                let served = connection::serve(stream, peer, Rc::clone(&server));
                 let task = spawn(options.class, async move {
                     let _open = open;
                     // Handlers' panics are caught closer; one that gets here comes from a protocol library fed by a client.
@@ -143,8 +150,8 @@ pub async fn serve(
         }
     }
     drop(listener);
-    if let Some(server) = router.grpc() {
-        server.stopping();
+    if let Some(grpc) = server.router.grpc() {
+        grpc.stopping();
     }
     let drained = async { while connections.next().await.is_some() {} };
     if time::timeout(options.drain_timeout, drained).await.is_err() {

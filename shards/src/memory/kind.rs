@@ -7,7 +7,7 @@ pub enum Kind {
     Ingest,
     /// Unfinished request bodies, while they wait for their clients.
     Upload,
-    /// The buffers of open connections, and the gRPC responses of other processes.
+    /// The buffers of open connections, and the gRPC responses of other processes, which its ceiling does not count.
     Connection,
     /// Acknowledged data that is kept in memory to be queried.
     LiveData,
@@ -63,7 +63,7 @@ impl Kind {
         let                     (label,        floor, threshold, ceiling) = match self {
             Self::Ingest     => ("ingest",     5,     100,       100),
             Self::Upload     => ("ingest",     0,     100,       25),
-            Self::Connection => ("ingest",     0,     100,       100),
+            Self::Connection => ("ingest",     0,     100,       25),
             Self::LiveData   => ("live_data",  0,     100,       100),
             Self::Build      => ("background", 3,     80,        100),
             Self::Job        => ("background", 0,     75,        40),

@@ -146,6 +146,11 @@ pub fn limit() -> u64 {
     current().pool.limit
 }
 
+/// Returns the bytes that all work of a kind may use together.
+pub(crate) fn ceiling(kind: Kind) -> u64 {
+    current().pool.percent(kind.rule().ceiling)
+}
+
 /// Counts the charges of queries that were refused for now. Caches give way when it grows.
 pub fn query_refusals() -> u64 {
     current().pool.query_refusals.load(Relaxed)

@@ -12,6 +12,7 @@ mod watchdog;
 
 pub use config::{Config, DiskChoice, DriverChoice};
 pub use cpus::{Cpus, Pin, Plan, cpus_of_list};
+pub(crate) use open_files::open_files_limit;
 pub use open_files::raise_open_files_limit;
 #[cfg(feature = "sim")]
 pub(crate) use root::fire_due;

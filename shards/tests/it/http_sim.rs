@@ -12,10 +12,11 @@ use vivace_shards::grpc::{self, Call, Code};
 use vivace_shards::http::client::{Client, Version};
 use vivace_shards::http::response::text;
 use vivace_shards::http::{Methods, RequestContext, Router, ServerOptions, serve};
+use vivace_shards::memory::{self, Kind};
 use vivace_shards::net::{ListenOptions, TcpListener, TcpStream};
 use vivace_shards::sim::{Ended, NetworkOptions, Sim};
 use vivace_shards::time::{Instant, sleep};
-use vivace_shards::{BoxError, shard_id, shutdown};
+use vivace_shards::{BoxError, Class, shard_id, shutdown, spawn};
 
 const ADDRESS: &str = "10.0.0.1:3200";
 
@@ -189,4 +190,41 @@ fn requests_deadlines_and_timeouts_in_simulated_time() {
         world(seed);
     }
     assert_eq!(world(7), world(7));
+}
+
+#[test]
+fn the_longest_idle_connections_are_closed_at_their_ceiling() {
+    const LIMIT: u64 = 8 << 20;
+    let ended = Sim::new(1).memory_limit(LIMIT).run(|| async {
+        let _server = spawn(Class::Ingest, server(shutdown::signal()));
+        sleep(Duration::from_millis(1)).await;
+        let echo = async |client: &Client| {
+            client
+                .send(Request::post("/echo").body("x".into()).unwrap())
+                .await
+                .is_ok()
+        };
+        let (address, mut idle) = (ADDRESS.parse()?, Vec::new());
+        let busy = Client::connect(address, Version::Http1).await?;
+        let calling = GrpcClient::new(Client::connect(address, Version::Http2).await?);
+        let slow_call = spawn(Class::Query, async move {
+            calling
+                .unary("/test.Echo/Pause", Bytes::new(), &CallOptions::default())
+                .await
+        });
+        for number in 0..100 {
+            idle.push(
+                Client::connect(address, [Version::Http1, Version::Http2][number % 2]).await?,
+            );
+            assert!(echo(&idle[number]).await && echo(&busy).await);
+            sleep(Duration::from_millis(100)).await;
+            assert!(memory::used_for(&[Kind::Connection]) <= LIMIT / 4);
+        }
+        slow_call.await?;
+        for (number, is_open) in [(0, false), (1, false), (88, true), (89, true)] {
+            assert_eq!(echo(&idle[number]).await, is_open, "{number}");
+        }
+        Ok(())
+    });
+    assert_eq!(ended.unwrap(), Ended::Finished);
 }

@@ -1,0 +1,134 @@
+//! The ceiling of a shard's connections, in memory and in number. Above it, those that have been idle the longest are closed.
+
+use std::cell::{Cell, RefCell};
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Poll, Waker};
+use std::time::Duration;
+
+use slab::Slab;
+use vivace_sort::ColdSort;
+
+use super::guard::Activity;
+use super::options::{DEFAULT_MAX_CONNECTIONS, ServerOptions};
+use crate::memory::{self, Charge, Kind};
+use crate::time::sleep;
+use crate::{Class, context, shard_count, spawn};
+
+/// A connection that was used more recently may be about to send, or to flush its response.
+const MIN_IDLE: Duration = Duration::from_secs(1);
+
+/// How often idle connections are looked for while the shard is above its ceiling.
+const SEARCH_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The connections of all listeners of a shard.
+#[derive(Default)]
+pub(super) struct ShardConnections {
+    open: RefCell<Slab<(Rc<Activity>, Waker)>>,
+    bytes: Cell<u64>,
+    max_bytes: u64,
+    max_count: Cell<usize>,
+    is_evicting: Cell<bool>,
+}
+
+impl ShardConnections {
+    /// Returns those of this shard, for one of its listeners.
+    pub fn of(listener: &ServerOptions) -> Rc<Self> {
+        let max_bytes = memory::ceiling(Kind::Connection) / shard_count() as u64;
+        let all = context::current().local(|| Self {
+            max_bytes,
+            ..Self::default()
+        });
+        // Idle connections must take neither a listener's last places nor the file descriptors of the log.
+        let descriptors = crate::runtime::open_files_limit() / shard_count();
+        let places = listener.connection_limit().max(DEFAULT_MAX_CONNECTIONS);
+        let count = (places - 1).min(descriptors / 4 * 3);
+        all.max_count.update(|known| known.max(count));
+        all
+    }
+
+    pub fn is_full(&self) -> bool {
+        self.bytes.get() > self.max_bytes || self.open.borrow().len() > self.max_count.get()
+    }
+
+    /// Runs a connection, and charges its buffers. Returns false if it was evicted.
+    pub async fn run(
+        self: Rc<Self>,
+        activity: &Rc<Activity>,
+        mut connection: Pin<&mut dyn Future<Output = ()>>,
+    ) -> bool {
+        let waker = poll_fn(|context| Poll::Ready(context.waker().clone())).await;
+        let key = self.open.borrow_mut().insert((Rc::clone(activity), waker));
+        let mut entry = ConnectionEntry {
+            all: self,
+            key,
+            charge: memory::charge(0, Kind::Connection),
+        };
+        poll_fn(|context| {
+            // An evicted connection sends its GOAWAY here, and serves a request that has just arrived.
+            let poll = connection.as_mut().poll(context);
+            if activity.is_evicted.take() && activity.idle_time() >= MIN_IDLE {
+                return Poll::Ready(false);
+            }
+            entry.resize(activity.memory_bytes());
+            poll.map(|()| true)
+        })
+        .await
+    }
+
+    /// Evicts down to seven eighths of the ceiling, so that one search serves many new connections.
+    fn evict_longest_idle(&self) {
+        let open = self.open.borrow();
+        let all = open.iter().map(|(_, entry)| (entry.0.idle_time(), entry));
+        let mut idle = Vec::from_iter(all.filter(|(time, _)| *time >= MIN_IDLE));
+        idle.cold_sort_by_key(|(time, _)| *time);
+        let (mut bytes, mut count) = (self.bytes.get(), open.len());
+        while (bytes > self.max_bytes / 8 * 7 || count > self.max_count.get() / 8 * 7)
+            && let Some((_, (activity, waker))) = idle.pop()
+        {
+            (bytes, count) = (bytes.saturating_sub(activity.memory_bytes()), count - 1);
+            activity.is_evicted.set(true);
+            waker.wake_by_ref();
+        }
+    }
+}
+
+/// A connection's place among those of its shard.
+struct ConnectionEntry {
+    all: Rc<ShardConnections>,
+    key: usize,
+    /// It is never refused: a full server must still answer that it is.
+    charge: Charge,
+}
+
+impl ConnectionEntry {
+    fn resize(&mut self, bytes: u64) {
+        let before = self.charge.bytes();
+        if bytes == before {
+            return;
+        }
+        self.charge.resize(bytes);
+        self.all
+            .bytes
+            .update(|sum| sum - before + self.charge.bytes());
+        if self.all.is_full() && !self.all.is_evicting.replace(true) {
+            let all = Rc::clone(&self.all);
+            let evict = async move {
+                while all.is_full() {
+                    all.evict_longest_idle();
+                    sleep(SEARCH_INTERVAL).await;
+                }
+                all.is_evicting.set(false);
+            };
+            spawn(Class::Ingest, evict).detach();
+        }
+    }
+}
+
+impl Drop for ConnectionEntry {
+    fn drop(&mut self) {
+        self.all.open.borrow_mut().remove(self.key);
+        self.all.bytes.update(|sum| sum - self.charge.bytes());
+    }
+}
