@@ -103,18 +103,35 @@ pub fn handle() -> Result<Handle, Error> {
         };
         Builder::new_multi_thread()
             .worker_threads(workers)
-            .max_blocking_threads(SIDE_BLOCKING_THREADS.max(shards))
+            .max_blocking_threads(SIDE_BLOCKING_THREADS.max(shards) + 1)
             .thread_keep_alive(SIDE_KEEP_ALIVE)
             .thread_name_fn(name)
             .on_thread_start(affinity::stand_back)
             .enable_all()
             .build()
+            .inspect(keep_blocking_thread)
             .map_err(|e| Error::Start(e.to_string()))
     });
     match side {
         Ok(runtime) => Ok(runtime.handle().clone()),
         Err(e) => Err(e.clone()),
     }
+}
+
+/// Keeps blocking calls working while the process cannot start threads. tokio panics then unless a blocking thread exists, so one is
+/// parked for good. Empty calls keep a second one from expiring, which runs the queued calls.
+fn keep_blocking_thread(runtime: &Runtime) {
+    runtime.spawn_blocking(|| {
+        loop {
+            std::thread::park();
+        }
+    });
+    runtime.spawn(async {
+        loop {
+            tokio::task::spawn_blocking(|| {});
+            tokio::time::sleep(SIDE_KEEP_ALIVE * 2 / 3).await;
+        }
+    });
 }
 
 fn panicked_in_sim() -> Error {
