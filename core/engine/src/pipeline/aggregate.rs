@@ -86,24 +86,33 @@ fn extreme<'c>(
     Ok(best)
 }
 
-/// The sum, and the number of all values. Integers and doubles add up to a double; values of other types than the first are not added.
+/// Returns the sum of the numbers, if there is one, and the count of all values. Integers and doubles add up to a double.
 fn sum<'c>(
     values: impl Iterator<Item = Result<Val<'c>, QueryError>>,
 ) -> Result<(Option<Val<'c>>, i64), QueryError> {
-    let mut sum: Option<Val<'c>> = None;
-    let mut count = 0;
+    let (mut integers, mut durations, mut count) = (None::<i128>, None::<i64>, 0);
+    // The rounding errors are summed too, so that the order of the spans does not show.
+    let (mut doubles, mut rounding) = (None::<f64>, 0.0);
     for value in values {
-        let value = value?;
         count += 1;
-        sum = Some(match (sum, value) {
-            (None, value) => value,
-            (Some(Val::Int(a)), Val::Int(b)) => Val::Int(a.wrapping_add(b)),
-            (Some(Val::Float(a)), Val::Float(b)) => Val::Float(a + b),
-            (Some(Val::Int(a)), Val::Float(b)) => Val::Float(a as f64 + b),
-            (Some(Val::Float(a)), Val::Int(b)) => Val::Float(a + b as f64),
-            (Some(Val::Duration(a)), Val::Duration(b)) => Val::Duration(a.wrapping_add(b)),
-            (Some(sum), _) => sum,
-        });
+        match value? {
+            Val::Int(number) => *integers.get_or_insert(0) += i128::from(number),
+            Val::Duration(nanos) => durations = Some(durations.unwrap_or(0).wrapping_add(nanos)),
+            Val::Float(number) => {
+                let before = doubles.unwrap_or(0.0);
+                let after = *doubles.insert(before + number);
+                let added = after - before;
+                if after.is_finite() {
+                    rounding += (before - (after - added)) + (number - added);
+                }
+            }
+            _ => {}
+        }
     }
+    let sum = match (doubles, integers) {
+        (Some(sum), _) => Some(Val::Float(sum + rounding + integers.unwrap_or(0) as f64)),
+        (None, Some(sum)) => Some(Val::Int(sum as i64)),
+        (None, None) => durations.map(Val::Duration),
+    };
     Ok((sum, count))
 }

@@ -439,32 +439,46 @@ impl<'a> Run<'a> {
             };
             values.iter().fold(first.clone(), better)
         };
-        let sum = || {
-            let mut sum = first.clone();
-            for value in &values[1..] {
-                match (&mut sum, value) {
-                    (V::Int(sum), V::Int(value)) | (V::Duration(sum), V::Duration(value)) => {
-                        *sum = sum.wrapping_add(*value);
-                    }
-                    (V::Float(sum), V::Float(value)) => *sum += value,
-                    (V::Float(sum), V::Int(value)) => *sum += *value as f64,
-                    (V::Int(whole), V::Float(value)) => sum = V::Float(*whole as f64 + value),
-                    _ => {}
-                }
+        let ints = Vec::from_iter(values.iter().filter_map(|one| {
+            if let V::Int(n) = one {
+                Some(i128::from(*n))
+            } else {
+                None
             }
-            sum
+        }));
+        let nanos = values.iter().filter_map(|one| {
+            if let V::Duration(n) = one {
+                Some(*n)
+            } else {
+                None
+            }
+        });
+        let floats = Vec::from_iter(values.iter().filter_map(|one| {
+            if let V::Float(n) = one {
+                Some(*n)
+            } else {
+                None
+            }
+        }));
+        let whole: i128 = ints.iter().sum();
+        let sum = match nanos.reduce(i64::wrapping_add) {
+            _ if !floats.is_empty() => V::Float(exact_sum(&floats) + whole as f64),
+            _ if !ints.is_empty() => V::Int(whole as i64),
+            Some(nanos) => V::Duration(nanos),
+            None if matches!(aggregate, Aggregate::Sum(_) | Aggregate::Avg(_)) => return Ok(None),
+            None => V::Nil,
         };
         let count = values.len();
         Ok(Some(match aggregate {
             Aggregate::Max(_) => best(Ordering::Greater),
             Aggregate::Min(_) => best(Ordering::Less),
-            Aggregate::Avg(_) => match sum() {
+            Aggregate::Avg(_) => match sum {
                 V::Int(sum) => V::Float(sum as f64 / count as f64),
                 V::Float(sum) => V::Float(sum / count as f64),
                 V::Duration(sum) => V::Duration(sum / count as i64),
                 other => other,
             },
-            _ => sum(),
+            _ => sum,
         }))
     }
 
@@ -546,4 +560,15 @@ impl<'a> Run<'a> {
             Relation::Sibling => tree.are_siblings(left, right),
         }
     }
+}
+
+/// In fixed point, which is exact for the numbers of these tests unless they are extreme.
+fn exact_sum(numbers: &[f64]) -> f64 {
+    let unit = 2_f64.powi(80);
+    if !numbers.iter().all(|one| one.abs() < 1e12) {
+        let mut ascending = numbers.to_vec();
+        ascending.sort_by(|a, b| a.abs().total_cmp(&b.abs()));
+        return ascending.iter().sum();
+    }
+    numbers.iter().map(|one| (one * unit) as i128).sum::<i128>() as f64 / unit
 }
