@@ -13,6 +13,9 @@ use crate::sampling::documents;
 
 const POLICY_KEYS: [&str; 2] = ["policies", "tail_sampling"];
 
+const CHART_HINT: &str = "the tailSampling values of the k8s-monitoring chart are not read: copy their `policies` into a file, and move \
+    the settings of each below a key named like its type, as in {name: slow, type: latency, latency: {threshold_ms: 500}}";
+
 /// A valid set with its warnings, each with file and line.
 pub struct Policies {
     pub set: PolicySet,
@@ -33,6 +36,7 @@ pub fn read(file: &str, bytes: &[u8], options: &Test) -> Result<Policies, String
                 format!("{error}\n{}", at(file, found.mark, found.message))
             }
             (None, Some(name)) => format!("{error}\n{file}: a value contains the {name}"),
+            _ if decoded.contains("tailSampling") => format!("{error}\n{file}: {CHART_HINT}"),
             _ => error,
         }
     })

@@ -67,7 +67,8 @@ fn check_inverted(policies: &[ReadPolicy<'_>]) {
         } else {
             let message = "invert_match beside other policies has two meanings, so the set needs `inverted`. \
                 `inverted: veto` drops traces with a matching value, as collectors before 0.144 do. \
-                `inverted: vote` keeps all traces without a matching value, as later ones do";
+                `inverted: vote` keeps all traces without a matching value, as later ones do. \
+                `vivace sampling test` takes it as --inverted";
             node.error(Code::AmbiguousInvertMatch, message);
         }
     }

@@ -5,6 +5,9 @@ use std::sync::Arc;
 /// A literal, its bytes with the quotes; or the byte at fault and why.
 type Read = Result<(Arc<str>, usize), (usize, &'static str)>;
 
+const UNKNOWN_ESCAPE: &str =
+    "unknown escape in a string; put a regular expression in backticks, or double its backslashes";
+
 /// Text that starts with a backquote: no escapes, carriage returns are dropped.
 pub fn read_raw(text: &str) -> Read {
     let Some(length) = text[1..].find('`') else {
@@ -41,7 +44,7 @@ pub fn read_quoted(text: &str) -> Read {
             b'\n' => return Err((0, "a double-quoted string cannot contain a line break")),
             _ => match escape(&text[at + 1..], &mut value) {
                 Some(length) => at += 1 + length,
-                None => return Err((at, "unknown escape in a string")),
+                None => return Err((at, UNKNOWN_ESCAPE)),
             },
         }
     }

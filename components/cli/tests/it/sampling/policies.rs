@@ -86,7 +86,9 @@ fn flags_supply_what_a_collectors_file_cannot_say() {
     let inverted = "processors: {tail_sampling: {policies: [
         {name: not-free, type: string_attribute, string_attribute: {key: tier, values: [free], invert_match: true}},
         {name: failed, type: status_code, status_code: {status_codes: ['${env:VIVACE_UNSET_VARIABLE:-ERROR}']}}]}}";
-    assert!(test(inverted, &["--expand-env"]).err.contains("inverted"));
+    assert!(test(inverted, &["--expand-env"]).err.contains("--inverted"));
+    let chart = "destinations: [{processors: {tailSampling: {policies: [{name: a, type: latency, threshold_ms: 5}]}}}]";
+    assert!(test(chart, &[]).err.contains("k8s-monitoring"));
     assert_eq!(kept(inverted, &["--expand-env", "--inverted", "veto"]), 1);
     assert_eq!(kept(inverted, &["--expand-env", "--inverted", "vote"]), 3);
 }
