@@ -11,6 +11,7 @@ use crate::codes::{FieldCodes, NO_VALUE};
 use crate::compare::Comparison;
 use crate::labels::{field_name, label_value, only_element};
 use crate::observe::ObserveError;
+use crate::observe_compare::service_name;
 
 const UNKNOWN: u32 = u32::MAX;
 const IGNORED: u32 = u32::MAX - 1;
@@ -128,8 +129,10 @@ impl<'c> TableRows<'c> {
         let mut attribute = *self.attributes.get(key)?;
         if attribute == UNKNOWN {
             let text = String::from_utf8_lossy(table.key_strings.get(key as u64));
-            let name: Arc<str> = field_name(&Field::attribute(self.scope, &text));
-            attribute = comparison.attribute(&name).unwrap_or(IGNORED);
+            let field = Field::attribute(self.scope, &text);
+            let name: Option<Arc<str>> = (field != service_name()).then(|| field_name(&field));
+            let known = name.and_then(|name| comparison.attribute(&name));
+            attribute = known.unwrap_or(IGNORED);
             self.attributes[key] = attribute;
         }
         if attribute == IGNORED {

@@ -197,7 +197,14 @@ impl<'c> ExemplarScan<'c> {
         let mut labels = Labels::new();
         for (name, reader) in readers {
             let value = reader.value(span, self.selection);
-            if value != Static::Nil && !labels.iter().any(|(known, _)| known == name) {
+            // A test for roots runs on the parts of a trace, in which other spans have other numbers.
+            let is_of_part = matches!(value, Static::Int(0..))
+                && &**name == "nestedSetParent"
+                && !leaf
+                    .fields_of_function()
+                    .contains(&Field::Intrinsic(Intrinsic::NestedSetParent));
+            if !is_of_part && value != Static::Nil && !labels.iter().any(|(known, _)| known == name)
+            {
                 labels.push((name.clone(), label_value(value)));
             }
         }

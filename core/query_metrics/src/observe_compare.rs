@@ -8,7 +8,7 @@ use vivace_columns::{
     AttributeTable, Bitmap, Chunk, Column, Level, LoadError, Looked, Selection, Shape,
 };
 use vivace_pause::{Pacer, Pause};
-use vivace_traceql::{Field, Intrinsic, MetricsFunction};
+use vivace_traceql::{Field, Intrinsic, MetricsFunction, Scope};
 
 use crate::accumulate::Room;
 use crate::batch::{Batch, batches, starts_of};
@@ -36,6 +36,11 @@ pub(crate) const INTRINSICS: [Intrinsic; 9] = [
 ];
 /// Levels whose attributes are compared.
 const LEVELS: [Level; 3] = [Level::Span, Level::Resource, Level::Scope];
+
+/// Every span has it, if only as `""`. So it is read from its column, and never from the table of attributes.
+pub(crate) fn service_name() -> Field {
+    Field::attribute(Scope::Resource, "service.name")
+}
 
 /// Why a chunk could not be compared.
 #[derive(Debug, Error)]
@@ -69,6 +74,7 @@ impl MetricsPlan {
             );
             if leaf.compare_filter().is_some() {
                 looked.tables = LEVELS.into();
+                looked.columns.extend(Column::of_field(&service_name()));
             }
         }
         looked
@@ -179,6 +185,9 @@ async fn load(
     let intrinsics = INTRINSICS.into_iter().filter(is_stored);
     let mut fields: Vec<Field> = intrinsics.map(Field::Intrinsic).collect();
     fields.extend(LEVELS.into_iter().flat_map(|level| chunk.named(level)));
+    if !fields.contains(&service_name()) {
+        fields.push(service_name());
+    }
     columns.extend(fields.iter().flat_map(Column::of_field));
     let shape = chunk.shape();
     let traces = Bitmap::from_fn(shape.traces(), |trace| spans.any_of(shape.spans_of(trace)));

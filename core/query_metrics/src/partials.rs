@@ -20,8 +20,8 @@ use crate::limits::{GROUP_WORK, MAX_POINTS, MAX_SCALE, PAUSE_EVERY};
 pub struct Partials {
     pub(crate) leaves: Vec<LeafPartial>,
     pub(crate) room: Room,
-    /// Whether a job stands behind them, though it may have found nothing.
-    pub(crate) has_run: bool,
+    /// Whether the tenant has data in the range, though none may match. Only then does an empty count make a series of zeros.
+    pub has_run: bool,
     /// Unix nanoseconds: the start of the first interval.
     pub(crate) start: u64,
 }

@@ -22,6 +22,9 @@ use crate::quantile_join::{self, Dimensions};
 use crate::second_stage::{self, Row, RowExemplar};
 use crate::series::{Exemplar, Labels, MetricsRequest, Sample, Series};
 
+const RANKED_SUBSET: &str = " The limit applies before topk and bottomk, so they may have missed series: narrow the filter, or raise \
+    maxSeries and max_response_series above the number of groups.";
+
 const NANOS: f64 = 1e9;
 const NANOS_A_MILLI: u64 = 1_000_000;
 
@@ -46,6 +49,8 @@ impl MetricsPlan {
         let mut cut = Cut(partials.leaves.iter().any(LeafPartial::is_partial));
         // As a whole query, a constant-false one has no series; as an operand it is one that finds nothing.
         let nothing = self.is_trivially_false() || !partials.has_run;
+        let ranks_a_subset = cut.0 && self.max_ranked_samples().is_some();
+        let advice = if ranks_a_subset { RANKED_SUBSET } else { "" };
         let mut rows = match nothing {
             true => Vec::new(),
             false => self.rows(&self.root, partials, &mut cut),
@@ -61,7 +66,7 @@ impl MetricsPlan {
         let series = rows.into_iter().map(|row| self.series(row));
         Outcome {
             series: series.collect(),
-            partial: cut.0.then(|| too_many_series(limit)),
+            partial: cut.0.then(|| too_many_series(limit) + advice),
             lowered: self.lowered(partials),
         }
     }
