@@ -122,6 +122,9 @@ pub const PEER_WAITING: usize = 256;
 /// Bytes of a message to another process, and of its answer.
 pub const PEER_MESSAGE_BYTES: usize = 64 * 1024 * 1024;
 
+/// The same for a response, which is charged to its receiver's budget.
+pub const PEER_RESPONSE_BYTES: usize = 1 << 30;
+
 /// How long another process may take to answer, if whoever asks does not say.
 pub const PEER_ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 

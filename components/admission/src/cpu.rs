@@ -60,7 +60,7 @@ impl Scheduler {
     ) -> (T, Duration) {
         let rank = JobRank(
             self.lock().policy.tenant_work(tenant),
-            self.next_job.fetch_add(1, Relaxed),
+            self.next_number.fetch_add(1, Relaxed),
         );
         let (mut job, mut time) = (pin!(job), JobTime(tenant, Duration::ZERO));
         let output = poll_fn(|context| {

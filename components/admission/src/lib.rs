@@ -4,12 +4,14 @@ mod chunks;
 mod cpu;
 mod placement;
 mod policy;
+mod retry;
 mod scheduler;
 mod ticket;
 
-pub use chunks::{ChunkQueue, OpenChunk};
+pub use chunks::OpenChunk;
 pub use cpu::{JobRank, current_job_rank};
 pub use placement::job_shards;
-pub use policy::{Capacity, Origin, QueryState, QueueFull, TenantLimit};
+pub use policy::{Capacity, DataSource, Origin, QueryState, QueueFull, TenantLimit};
+pub use retry::Retry;
 pub use scheduler::{Description, QueryStatus, Scheduler};
-pub use ticket::{JobSlot, MemoryRetry, Ticket};
+pub use ticket::{Aborted, JobSlot, Ticket};

@@ -12,10 +12,11 @@ use vivace_shards::runtime::Cpus;
 use vivace_shards::time::{Instant, sleep, unix_nanos};
 use vivace_shards::{Class, busy_time, driver_name, memory, shard_count, spawn};
 
-use crate::chunks::ChunkQueue;
 use crate::placement::{ShardLoads, job_shards};
-use crate::policy::{Capacity, Origin, Policy, QueryId, QueryState, QueueFull, TenantLimit};
-use crate::ticket::Ticket;
+use crate::policy::{
+    Capacity, DataSource, Origin, Policy, QueryId, QueryState, QueueFull, TenantLimit,
+};
+use crate::{Aborted, Retry, Ticket};
 
 /// Slots for each shard or querier: one job computes while the next is on its way; at most so many wait for the bucket.
 const MIN_SLOTS_PER_WORKER: usize = 2;
@@ -31,6 +32,7 @@ const ADAPT_INTERVAL: Duration = Duration::from_millis(20);
 #[derive(Clone, Debug, Default)]
 pub struct Description {
     pub origin: Origin,
+    pub source: DataSource,
     pub tenants: Vec<TenantLimit>,
     pub principal: Arc<str>,
     pub operation: &'static str,
@@ -59,7 +61,7 @@ pub(crate) struct Entry {
     pub description: Description,
     pub waker: AtomicWaker,
     pub is_preempted: AtomicBool,
-    pub is_canceled: AtomicBool,
+    pub aborted: OnceLock<Aborted>,
     pub cpu_nanos: AtomicU64,
     pub completed_jobs: AtomicU64,
     pub inspected_bytes: AtomicU64,
@@ -67,14 +69,25 @@ pub(crate) struct Entry {
     pub restarts: AtomicU64,
 }
 
+impl Entry {
+    pub fn abort(&self, reason: Aborted) {
+        self.aborted.get_or_init(|| reason);
+        self.waker.wake();
+    }
+}
+
+/// Returns the present time as the policy takes it.
+pub(crate) fn policy_time() -> Duration {
+    Duration::from_nanos(Instant::now().as_nanos())
+}
+
+#[derive(Default)]
 pub(crate) struct State {
     pub policy: Policy,
     pub entries: BTreeMap<QueryId, (Instant, Arc<Entry>)>,
     is_adapting: bool,
-    /// When a job last succeeded while others waited for a CPU or for memory.
-    pub last_contended_job: Option<Instant>,
-    /// A query has waited for memory in vain although the others made room, so the next ones do not wait as long.
-    pub is_out_of_memory: bool,
+    /// When a job last succeeded behind which others may have waited for a CPU or for memory.
+    last_contended_job: Option<Instant>,
 }
 
 /// The query scheduler. A process has one.
@@ -84,9 +97,9 @@ pub struct Scheduler {
     capacity: Option<Capacity>,
     cpus: UsableCpus,
     state: OnceLock<Mutex<State>>,
-    pub(crate) chunks: Arc<ChunkQueue>,
     pub(crate) loads: ShardLoads,
-    pub(crate) next_job: AtomicU64,
+    /// Numbers jobs and chunks.
+    pub(crate) next_number: AtomicU64,
 }
 
 /// The CPUs of the process. They have to be counted before its shards are pinned.
@@ -126,23 +139,14 @@ impl Scheduler {
         }
     }
 
-    pub fn chunks(&self) -> &Arc<ChunkQueue> {
-        &self.chunks
-    }
-
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
         let state = self.state.get_or_init(|| {
             // With the start's microsecond, an ID means no query of another process.
             let first_id = unix_nanos() / 1000;
+            let capacity = self.capacity.unwrap_or_else(|| self.process_capacity());
             Mutex::new(State {
-                policy: Policy::new(
-                    self.capacity.unwrap_or_else(|| self.process_capacity()),
-                    first_id,
-                ),
-                entries: BTreeMap::new(),
-                is_adapting: false,
-                last_contended_job: None,
-                is_out_of_memory: false,
+                policy: Policy::new(capacity, first_id),
+                ..State::default()
             })
         });
         // A panic on a shard ends the process.
@@ -178,9 +182,9 @@ impl Scheduler {
         max_waiting: usize,
     ) -> Result<Ticket, QueueFull> {
         let mut state = self.lock();
-        let id = state
-            .policy
-            .enter(description.origin, &description.tenants, max_waiting)?;
+        let (origin, source) = (description.origin, description.source);
+        let tenants = &description.tenants;
+        let id = state.policy.enter(origin, source, tenants, max_waiting)?;
         let entry = Arc::new(Entry {
             description,
             ..Entry::default()
@@ -194,7 +198,9 @@ impl Scheduler {
     /// Runs one job of a peer or of a redaction when its turn has come, and again if `lacks_memory` and others have made room.
     pub async fn run_job<T, E>(
         self: &Arc<Self>,
-        (origin, tenant): (Origin, &Arc<str>),
+        origin: Origin,
+        source: DataSource,
+        tenant: &Arc<str>,
         job: impl AsyncFn(&Ticket) -> Result<T, E>,
         lacks_memory: fn(&E) -> bool,
     ) -> Result<T, E> {
@@ -204,6 +210,7 @@ impl Scheduler {
         }];
         let description = Description {
             origin,
+            source,
             tenants,
             ..Description::default()
         };
@@ -211,7 +218,8 @@ impl Scheduler {
         let ticket = self
             .enter(description, usize::MAX)
             .expect("a queue without a limit is never full");
-        ticket.run(async || job(&ticket).await, lacks_memory).await
+        let classify = |error: &E| lacks_memory(error).then_some(Retry::ForMemory);
+        ticket.run(async || job(&ticket).await, classify).await
     }
 
     /// Applies limits that may have changed since their tenants' last queries entered.
@@ -236,12 +244,8 @@ impl Scheduler {
             while is_adapting {
                 let (began, busy) = (Instant::now(), busy_time(workers));
                 sleep(ADAPT_INTERVAL).await;
-                // More jobs would only wait for memory.
-                let utilization = match scheduler.chunks.has_waiting() {
-                    true => 1.0,
-                    false => (busy_time(workers) - busy)
-                        .div_duration_f64(began.elapsed() * scheduler.parallelism() as u32),
-                };
+                let available = began.elapsed() * scheduler.parallelism() as u32;
+                let utilization = (busy_time(workers) - busy).div_duration_f64(available);
                 is_adapting = scheduler.change(|state| {
                     state.policy.adapt(utilization);
                     state.is_adapting = state.policy.has_demand() || state.entries.len() > 1;
@@ -252,7 +256,15 @@ impl Scheduler {
         spawn(Class::Query, adapt).detach();
     }
 
-    /// Returns when a job last succeeded while others waited for a CPU or for memory. Until then, a slow job may have been waiting.
+    /// Notes that a job has succeeded. A quick one has not waited for a CPU, so it is no sign that others do.
+    pub fn note_job_success(&self, source: DataSource, was_slow: bool) {
+        let mut state = self.lock();
+        if (was_slow && state.policy.is_contended()) || state.policy.has_waiting_chunks(source) {
+            state.last_contended_job = Some(Instant::now());
+        }
+    }
+
+    /// Returns until when a slow job may have been waiting for a CPU or for memory.
     pub fn last_contended_job(&self) -> Option<Instant> {
         self.lock().last_contended_job
     }
@@ -281,8 +293,7 @@ impl Scheduler {
     pub fn cancel(&self, id: u64) -> Option<Description> {
         let (_, entry) = self.lock().entries.get(&id)?.clone();
         (entry.description.origin == Origin::Client).then(|| {
-            entry.is_canceled.store(true, SeqCst);
-            entry.waker.wake();
+            entry.abort(Aborted::Canceled);
             entry.description.clone()
         })
     }

@@ -4,21 +4,20 @@ use std::cell::Cell;
 use std::future::{pending, poll_fn};
 use std::pin::pin;
 use std::rc::Rc;
-use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::{Arc, LazyLock};
 use std::task::Poll;
 use std::time::Duration;
 
 use prometheus::IntCounter;
-use vivace_limits::Backoff;
-use vivace_shards::memory::{self, Charge, Kind, OverBudget};
+use vivace_shards::memory::{Charge, OverBudget};
 use vivace_shards::metrics::counter;
-use vivace_shards::time::{Instant, sleep};
+use vivace_shards::time::Instant;
 
+use crate::Retry;
 use crate::cpu::count_cpu_time;
 use crate::policy::{Policy, QueryId};
-use crate::scheduler::{Entry, Scheduler};
+use crate::scheduler::{Entry, Scheduler, policy_time};
 
 /// The work that a job counts for beyond its CPU time, since it has held a slot.
 const JOB_WORK: Duration = Duration::from_micros(250);
@@ -26,26 +25,21 @@ const JOB_WORK: Duration = Duration::from_micros(250);
 /// Less memory is not worth a claim.
 const MIN_CLAIM_BYTES: u64 = 64 << 10;
 
-/// After a refused charge: the first and the longest pause; the retries before other queries have to make room; the retries that
-/// are made in any case; and for how long further ones are.
-const RETRY_PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(500));
-const RETRIES_BEFORE_EXCLUSIVE: u32 = 2;
-const MIN_RETRIES: u32 = 6;
-const MEMORY_PATIENCE: Duration = Duration::from_secs(30);
-
-/// The same while queries hold more than one in so many bytes of the budget: by then, those are responses on their way to slow clients.
-const DOWNLOAD_PATIENCE: Duration = Duration::from_secs(300);
-const DOWNLOAD_PART: u64 = 8;
-
-/// After this time the others have made room, and keeping them waiting frees no more.
-const EXCLUSIVE_WAIT: Duration = Duration::from_secs(2);
-
 static RESTARTS: LazyLock<IntCounter> = LazyLock::new(|| {
     counter(
         "vivace_query_restarts_total",
         "Times that a query gave its memory to others and started again.",
     )
 });
+
+/// Why the scheduler has ended a query.
+#[derive(Clone, Copy, Debug)]
+pub enum Aborted {
+    /// By an operator.
+    Canceled,
+    /// It was queued behind jobs that have waited for the bucket in vain.
+    BucketFailing,
+}
 
 /// A query's place in the scheduler, until the last clone is dropped. All clones must be used in one task.
 #[derive(Clone)]
@@ -58,19 +52,14 @@ struct Inner {
     /// The jobs that wait for a slot, as the policy knows it. None: it has to be told in any case.
     demand: Cell<Option<usize>>,
     claimed_bytes: Cell<u64>,
-    /// CPU time of the query's own task, and the part of it that the policy has not been told.
+    /// CPU time of the query's own task; CPU time that the policy has not been told.
     own_time: Cell<Duration>,
     unreported_time: Cell<Duration>,
-    has_given_up: Cell<bool>,
 }
 
 /// Lets one job run, until it is dropped.
 #[must_use = "the slot is released as soon as this is dropped"]
-pub struct JobSlot {
-    ticket: Ticket,
-    /// None: the job has not succeeded.
-    cpu_time: Option<Duration>,
-}
+pub struct JobSlot(Ticket);
 
 impl Ticket {
     pub(crate) fn new(scheduler: Arc<Scheduler>, id: QueryId, entry: Arc<Entry>) -> Self {
@@ -83,18 +72,17 @@ impl Ticket {
             claimed_bytes: Cell::default(),
             own_time: Cell::default(),
             unreported_time: Cell::default(),
-            has_given_up: Cell::default(),
         }))
     }
 
-    fn policy<T>(&self, call: impl FnOnce(&mut Policy, QueryId) -> T) -> T {
+    pub(crate) fn policy<T>(&self, call: impl FnOnce(&mut Policy, QueryId) -> T) -> T {
         self.0
             .scheduler
             .change(|state| call(&mut state.policy, self.0.id))
     }
 
-    /// Runs `work` until the operator cancels the query, and counts its CPU time. None: it was canceled.
-    pub async fn unless_canceled<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+    /// Runs `work` until the query is aborted, and counts its CPU time.
+    pub async fn unless_aborted<T>(&self, work: impl Future<Output = T>) -> Result<T, Aborted> {
         let mut work = pin!(work);
         let timed = poll_fn(|context| {
             let began = Instant::now();
@@ -104,40 +92,38 @@ impl Ticket {
             self.add_cpu_time(time);
             poll
         });
-        self.until(&self.0.entry.is_canceled, timed).await
+        self.until(|entry| entry.aborted.get().copied(), timed)
+            .await
     }
 
-    async fn until<T>(&self, flag: &AtomicBool, work: impl Future<Output = T>) -> Option<T> {
+    async fn until<T, R>(
+        &self,
+        stop: impl Fn(&Entry) -> Option<R>,
+        work: impl Future<Output = T>,
+    ) -> Result<T, R> {
         let mut work = pin!(work);
         poll_fn(|context| {
             self.0.entry.waker.register(context.waker());
-            match flag.load(SeqCst) {
-                true => Poll::Ready(None),
-                false => work.as_mut().poll(context).map(Some),
+            match stop(&self.0.entry) {
+                Some(reason) => Poll::Ready(Err(reason)),
+                None => work.as_mut().poll(context).map(Ok),
             }
         })
         .await
     }
 
-    /// Runs `attempt` when the query's turn has come. It is dropped and run again if other queries need its memory, and run again
-    /// if it `lacks_memory` that others may have had.
+    /// [`Ticket::retry`] once the query's turn has come. If other queries need its memory, the attempt is dropped and queued again.
     pub async fn run<T, E>(
         &self,
         attempt: impl AsyncFn() -> Result<T, E>,
-        lacks_memory: fn(&E) -> bool,
+        mut classify: impl FnMut(&E) -> Option<Retry>,
     ) -> Result<T, E> {
-        let (entry, mut retry) = (&self.0.entry, MemoryRetry::default());
+        let entry = &self.0.entry;
+        let preemption = |entry: &Entry| entry.is_preempted.load(SeqCst).then_some(());
         loop {
             self.begin().await;
-            let attempts = pin!(async {
-                loop {
-                    let result = attempt().await;
-                    if !(result.as_ref().is_err_and(lacks_memory) && retry.wait(self).await) {
-                        return result;
-                    }
-                }
-            });
-            if let Some(result) = self.until(&entry.is_preempted, attempts).await {
+            let attempts = pin!(self.retry(&attempt, &mut classify));
+            if let Ok(result) = self.until(preemption, attempts).await {
                 return result;
             }
             entry.memory_bytes.store(0, Relaxed);
@@ -155,14 +141,8 @@ impl Ticket {
         self.0.demand.set(Some(0));
         if !has_begun {
             self.0.scheduler.keep_adapting();
-            poll_fn(|context| {
-                self.0.entry.waker.register(context.waker());
-                match self.policy(Policy::try_begin) {
-                    true => Poll::Ready(()),
-                    false => Poll::Pending,
-                }
-            })
-            .await;
+            let turn = |_: &Entry| self.policy(Policy::try_begin).then_some(());
+            let _ = self.until(turn, pending::<()>()).await;
         }
     }
 
@@ -180,21 +160,14 @@ impl Ticket {
         if started < ready {
             self.0.scheduler.keep_adapting();
         }
-        (0..started)
-            .map(|_| JobSlot {
-                ticket: self.clone(),
-                cpu_time: None,
-            })
-            .collect()
+        (0..started).map(|_| JobSlot(self.clone())).collect()
     }
 
     /// Counts CPU time for the query and its tenants.
     pub fn add_cpu_time(&self, time: Duration) {
         self.0.unreported_time.update(|sum| sum + time);
-        self.0
-            .entry
-            .cpu_nanos
-            .fetch_add(time.as_nanos() as u64, Relaxed);
+        let nanos = time.as_nanos() as u64;
+        self.0.entry.cpu_nanos.fetch_add(nanos, Relaxed);
     }
 
     /// Returns the CPU time of the query and of its completed jobs.
@@ -221,8 +194,8 @@ impl Ticket {
         bytes: u64,
         other_bytes: u64,
     ) -> Result<(), OverBudget> {
-        let (total, mut retry) = (bytes.saturating_add(other_bytes), MemoryRetry::default());
-        loop {
+        let (entry, total) = (&self.0.entry, bytes.saturating_add(other_bytes));
+        let attempt = async || {
             let resized = charge.try_resize(bytes).map_err(|over| OverBudget {
                 is_permanent: over.is_permanent || total > over.limit,
                 ..over
@@ -235,21 +208,29 @@ impl Ticket {
                 let claimed = total.saturating_add(total / 4);
                 self.0.claimed_bytes.set(claimed);
                 self.policy(|policy, id| policy.claim(id, claimed));
-                self.stop_if_preempted().await;
+                if entry.is_preempted.load(SeqCst) {
+                    pending::<()>().await;
+                }
             }
-            self.0
-                .entry
-                .memory_bytes
-                .store(charge.bytes() + other_bytes, Relaxed);
-            if resized.is_ok() || !retry.wait(self).await {
-                return resized;
-            }
-        }
+            let held = charge.bytes() + other_bytes;
+            entry.memory_bytes.store(held, Relaxed);
+            resized
+        };
+        let classify = |over: &OverBudget| over.is_retryable().then_some(Retry::ForMemory);
+        self.retry(attempt, classify).await
     }
 
-    async fn stop_if_preempted(&self) {
-        if self.0.entry.is_preempted.load(SeqCst) {
-            pending::<()>().await;
+    pub(crate) fn memory_bytes(&self) -> u64 {
+        self.0.entry.memory_bytes.load(Relaxed)
+    }
+
+    /// Says that the query has `waited` for the bucket in vain. If no job has succeeded in the second half of that time, the
+    /// queries behind it fail too. Call it before the slot is released.
+    pub fn report_bucket_failure(&self, waited: Duration) {
+        let since = policy_time().saturating_sub(waited / 2);
+        let state = self.0.scheduler.lock();
+        for id in state.policy.queued_behind_failure(self.0.id, since) {
+            state.entries[&id].1.abort(Aborted::BucketFailing);
         }
     }
 }
@@ -260,10 +241,6 @@ impl Drop for Inner {
             state.policy.add_work(self.id, self.unreported_time.take());
             state.policy.leave(self.id);
             state.entries.remove(&self.id);
-            if self.claimed_bytes.get() == u64::MAX {
-                state.is_out_of_memory = self.has_given_up.get();
-            }
-            state.is_out_of_memory &= !state.entries.is_empty();
         });
         for limit in &self.entry.description.tenants {
             count_cpu_time(&limit.tenant, self.own_time.get());
@@ -273,88 +250,21 @@ impl Drop for Inner {
 
 impl JobSlot {
     /// Releases the slot of a job that has succeeded.
-    pub fn complete(mut self, cpu_time: Duration, inspected_bytes: u64) {
-        let entry = &self.ticket.0.entry;
-        entry
-            .cpu_nanos
-            .fetch_add(cpu_time.as_nanos() as u64, Relaxed);
+    pub fn complete(self, cpu_time: Duration, inspected_bytes: u64, has_read_blocks: bool) {
+        let Self(ticket) = &self;
+        let entry = &ticket.0.entry;
+        ticket.add_cpu_time(cpu_time);
         entry.completed_jobs.fetch_add(1, Relaxed);
         entry.inspected_bytes.fetch_add(inspected_bytes, Relaxed);
-        self.cpu_time = Some(cpu_time);
+        if has_read_blocks {
+            ticket.policy(|policy, id| policy.block_job_succeeded(id, policy_time()));
+        }
     }
 }
 
 impl Drop for JobSlot {
     fn drop(&mut self) {
-        let Inner { scheduler, id, .. } = &*self.ticket.0;
-        scheduler.change(|state| {
-            if self.cpu_time.is_some()
-                && (state.policy.is_contended() || scheduler.chunks.has_waiting())
-            {
-                state.last_contended_job = Some(Instant::now());
-            }
-            state
-                .policy
-                .end_job(*id, JOB_WORK + self.cpu_time.unwrap_or_default());
-        });
-    }
-}
-
-/// The retries of one operation that was refused memory.
-pub struct MemoryRetry {
-    backoff: Backoff,
-    retries: u32,
-    /// When the other queries began to make room.
-    exclusive_since: Option<Instant>,
-}
-
-impl Default for MemoryRetry {
-    fn default() -> Self {
-        Self {
-            backoff: Backoff::new(RETRY_PAUSES.0, RETRY_PAUSES.1),
-            retries: 0,
-            exclusive_since: None,
-        }
-    }
-}
-
-impl MemoryRetry {
-    /// Waits until another try is worth it. False: the query would fail without the others too.
-    pub async fn wait(&mut self, ticket: &Ticket) -> bool {
-        let inner = &*ticket.0;
-        let (had_company, is_out_of_memory) = {
-            let state = inner.scheduler.lock();
-            (state.policy.had_company(inner.id), state.is_out_of_memory)
-        };
-        let of_others =
-            memory::used_for(&[Kind::Query]).saturating_sub(inner.entry.memory_bytes.load(Relaxed));
-        let has_downloads = of_others > memory::limit() / DOWNLOAD_PART;
-        let waited = self
-            .exclusive_since
-            .map_or(Duration::ZERO, |since| since.elapsed());
-        let is_late = waited
-            >= if has_downloads {
-                DOWNLOAD_PATIENCE
-            } else {
-                MEMORY_PATIENCE
-            };
-        if self.retries >= MIN_RETRIES && (is_late || is_out_of_memory) {
-            inner.has_given_up.set(true);
-        }
-        if !had_company || inner.has_given_up.get() {
-            return false;
-        }
-        self.retries += 1;
-        if self.retries > RETRIES_BEFORE_EXCLUSIVE {
-            inner.claimed_bytes.set(u64::MAX);
-            ticket.policy(Policy::claim_exclusive);
-            if has_downloads && waited >= EXCLUSIVE_WAIT {
-                ticket.set_stalled();
-            }
-            ticket.stop_if_preempted().await;
-            self.exclusive_since.get_or_insert_with(Instant::now);
-        }
-        sleep(self.backoff.next_delay()).await;
-        true
+        let Self(ticket) = self;
+        ticket.policy(|policy, id| policy.end_job(id, JOB_WORK + ticket.0.unreported_time.take()));
     }
 }

@@ -71,7 +71,7 @@ impl Worker {
         source: Source,
         found: &mut Vec<TraceId>,
     ) -> Result<(), BoxError> {
-        let answer = self.querier.run(job, source).await?;
+        let answer = self.querier.run_maintenance(job, source).await?;
         if let JobOutput::Traces(traces) = answer.partial.found {
             found.extend(traces.into_iter().map(|trace| trace.trace_id));
         }

@@ -100,7 +100,7 @@ impl Worker {
                 others: Arc::clone(&others),
                 most,
             };
-            let answer = match self.querier.run(&job, source).await {
+            let answer = match self.querier.run_maintenance(&job, source).await {
                 Ok(answer) => answer,
                 Err(error) => {
                     let at = blocks.iter().position(|meta| is_caused_by(&error, meta));

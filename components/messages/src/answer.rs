@@ -1,15 +1,25 @@
 //! The result of a job, and the memory that it takes.
 
 use vivace_protocol::internal::Partial;
+use vivace_protocol::internal::limits::MESSAGE_BYTES;
 use vivace_shards::memory::{Charge, Kind, charge};
 
-use crate::QuerierError;
-use crate::TraceSourceError;
+use crate::{QuerierError, TraceSourceError, block_error};
 
 /// What a job has found, and the memory that it takes on the shard which has found it.
 pub struct JobAnswer {
     pub partial: Partial,
     pub memory: FoundMemory,
+}
+
+/// Charges the two copies that encoding makes, as far as they exceed the size of other messages.
+pub fn reserve_for_encoding(partial: &Partial) -> Result<FoundMemory, TraceSourceError> {
+    let excess = partial.memory_bytes().saturating_sub(MESSAGE_BYTES);
+    let mut memory = FoundMemory::default();
+    memory
+        .is_now(2 * excess)
+        .map_err(|error| block_error(&error))?;
+    Ok(memory)
 }
 
 /// Charges what was found on this shard. Dropping it gives the memory back.

@@ -11,7 +11,7 @@ mod shortfalls;
 mod snapshot;
 mod source_error;
 
-pub use answer::{FoundMemory, JobAnswer, offload_if_large};
+pub use answer::{FoundMemory, JobAnswer, offload_if_large, reserve_for_encoding};
 pub use fragment_sink::{FragmentSink, Origin, fragment_bytes, no_memory_for_trace};
 pub use live_store_error::LiveStoreError;
 pub use mailbox::{Inboxes, Message};

@@ -2,12 +2,14 @@
 //! earlier releases tell kinds apart.
 
 use std::net::SocketAddr;
+use std::sync::LazyLock;
 
 use bytes::Bytes;
 use http::HeaderValue;
 use uuid::Uuid;
 use vivace_protocol::error_kind::{ERROR_KIND_HEADER, TOO_LARGE};
 use vivace_protocol::internal::{Gaps, wire};
+use vivace_shards::SharedThrottle;
 use vivace_shards::grpc::{Code, Status};
 use vivace_shards::peer::RemoteError;
 
@@ -99,8 +101,18 @@ fn of_status(status: Status, text: String) -> TraceSourceError {
         )),
         // A peer has this code only for requests that it cannot parse.
         Code::InvalidArgument => unsupported(&text),
+        // The client gets the text that one process would give.
+        Code::Internal if kind.is_some() => {
+            log_failure(&text);
+            Error::Failed(status.message)
+        }
         _ => Error::Failed(text),
     }
+}
+
+fn log_failure(error: &str) {
+    static LINES: LazyLock<SharedThrottle> = LazyLock::new(|| SharedThrottle::per_minute(10));
+    LINES.log(|suppressed| tracing::info!(error, suppressed, "a job has failed on a peer"));
 }
 
 /// A peer does not know a request.
@@ -143,6 +155,8 @@ mod tests {
         ));
         let sent = peer_status(&TraceSourceError::Incomplete("it lags".into()));
         assert!(matches!(received(sent), TraceSourceError::Incomplete(_)));
+        let sent = peer_status(&TraceSourceError::Failed("division by zero".into()));
+        assert_eq!(received(sent).to_string(), "division by zero");
         // As earlier releases send them.
         let old = |text: &str| received(Status::new(Code::Internal, text));
         let lags = old("live-store: it lags behind, and cannot guarantee complete results");

@@ -51,9 +51,9 @@ impl From<Unmasked> for TraceSourceError {
 impl From<WireError> for TraceSourceError {
     fn from(error: WireError) -> Self {
         match error {
-            WireError::TooLarge { .. } => Self::TooLarge(format!(
-                "{error}; narrow the time range, or request fewer traces, spans or series"
-            )),
+            WireError::TooLarge { .. } | WireError::ResultTooLarge { .. } => Self::TooLarge(
+                format!("{error}; narrow the time range, or request fewer traces, spans or series"),
+            ),
             _ => Self::Failed(error.to_string()),
         }
     }

@@ -60,7 +60,7 @@ struct Inner {
 impl Querier {
     pub fn new(blocks: Rc<dyn BlockSource>, caches: Arc<QuerierCaches>) -> Self {
         let gate = Gate::new(
-            Arc::clone(caches.scheduler.chunks()),
+            Arc::clone(&caches.scheduler),
             Arc::clone(&caches.chunk_bytes_per_span),
         );
         Self::with_gate(blocks, caches, gate)

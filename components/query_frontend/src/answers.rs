@@ -17,7 +17,7 @@ use crate::convert::{self, Ids};
 use crate::error::QueryError;
 use crate::execute::TagsOf;
 use crate::pages::Paged;
-use crate::params::{Page, RawMetrics, RawSearch, RawTags, TagsPlan, What, check_tag_filter};
+use crate::params::{RawMetrics, RawSearch, RawTags, TagsPlan, What, check_tag_filter};
 use crate::query::Question;
 use crate::query_log::{self, QueryLog};
 use crate::run::{Progress, TenantTrace, discard};
@@ -58,7 +58,7 @@ impl Api {
                     },
                     progress,
                 ) = match plan.page {
-                    Some(Page { after }) => self.page(query, &plan, after).await?,
+                    Some(_) => self.page(query, &plan, None).await?,
                     None => self.search(query, &plan).await?.finish().await?,
                 };
                 let (status, message) = self.search_status(question, form, &progress.gaps)?;

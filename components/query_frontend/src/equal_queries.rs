@@ -1,19 +1,25 @@
 //! Equal requests share a response, which saves the merging and encoding that shared jobs leave to each of them.
 //!
-//! They run one at a time, and a run answers all that arrived before it took its view. So no response lacks a span, or has a
-//! redacted trace, that was acknowledged before its request.
+//! A run answers all that arrived before it took its view. So no response lacks a span, or has a redacted trace, that was
+//! acknowledged before its request. A later request starts the next run, and a run goes on while any of its clients waits.
 
 use std::collections::HashMap;
 use std::hash::{Hash, Hasher};
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering::SeqCst;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::pin::pin;
+use std::rc::Rc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use tokio::sync::{Mutex as FairMutex, OwnedMutexGuard};
+use futures_util::FutureExt as _;
+use futures_util::future::{LocalBoxFuture, pending, select};
+use tokio::sync::watch;
 use vivace_messages::TraceSourceError;
 use vivace_protocol::internal::Caller;
+use vivace_shards::time::timeout;
+use vivace_shards::{Class, spawn};
 
 use crate::answer::Encoded;
+use crate::limits::EQUAL_QUERY_WAIT;
+use crate::stats::QueryStats;
 
 /// The callers with their policies, and all else of the request that its response depends on.
 #[derive(Clone, PartialEq, Eq)]
@@ -33,28 +39,28 @@ impl Hash for Key {
 
 type Outcome = Result<Encoded, TraceSourceError>;
 
-#[derive(Default)]
-pub struct EqualQueries(Mutex<HashMap<Key, Weak<Group>>>);
+#[derive(Clone)]
+pub enum RunState {
+    /// Further requests may join.
+    Open,
+    Begun,
+    /// None: it has no outcome to share, so its followers have to run themselves.
+    Ended(Option<Box<Outcome>>),
+}
 
-/// The equal requests that are under way.
-struct Group {
+/// Each follower of a run has a receiver.
+pub type SharedRun = watch::Sender<RunState>;
+
+/// The newest run for each key.
+#[derive(Default)]
+pub struct EqualQueries(Mutex<HashMap<Key, Arc<SharedRun>>>);
+
+/// The request that runs for its followers.
+pub struct Leader {
     all: Arc<EqualQueries>,
     key: Key,
-    arrivals: AtomicU64,
-    last_run: Arc<FairMutex<Run>>,
-}
-
-#[derive(Default)]
-struct Run {
-    /// The requests that had arrived when it began.
-    covers: u64,
-    outcome: Option<Outcome>,
-}
-
-/// The request that runs for its group. If it is dropped without an outcome, the next one runs.
-pub struct Leader {
-    run: OwnedMutexGuard<Run>,
-    group: Arc<Group>,
+    run: Arc<SharedRun>,
+    outcome: Option<Box<Outcome>>,
 }
 
 pub enum Role {
@@ -63,56 +69,115 @@ pub enum Role {
 }
 
 impl EqualQueries {
-    /// Waits until the request has another one's outcome, or has to run itself.
-    pub async fn join(self: &Arc<Self>, callers: &[Caller], request: String) -> Role {
-        let group = self.group(Key {
-            callers: callers.to_vec(),
-            request,
-        });
-        let number = group.arrivals.fetch_add(1, SeqCst);
-        let mut run = Arc::clone(&group.last_run).lock_owned().await;
-        if let Some(outcome) = run.outcome.as_ref().filter(|_| number < run.covers) {
-            return Role::Follower(Box::new(outcome.clone()));
-        }
-        run.outcome = None;
-        Role::Leader(Leader { run, group })
+    fn runs(&self) -> MutexGuard<'_, HashMap<Key, Arc<SharedRun>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn group(self: &Arc<Self>, key: Key) -> Arc<Group> {
-        let mut groups = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        groups.get(&key).and_then(Weak::upgrade).unwrap_or_else(|| {
-            let group = Arc::new(Group {
+    /// Waits until the request has another one's outcome, or has to run itself.
+    pub async fn join(self: &Arc<Self>, callers: &[Caller], request: String) -> Role {
+        let key = Key {
+            callers: callers.to_vec(),
+            request,
+        };
+        loop {
+            let (newest, leader) = self.follow_or_lead(&key);
+            if let Some(leader) = leader {
+                let _ = timeout(EQUAL_QUERY_WAIT, outcome_of(newest)).await;
+                QueryStats::current()
+                    .led_run
+                    .set(Arc::downgrade(&leader.run));
+                return Role::Leader(leader);
+            }
+            if let Some(outcome) = outcome_of(newest).await {
+                return Role::Follower(outcome);
+            }
+        }
+    }
+
+    /// Subscribes to the newest run. Unless that is open, it also adds the next one.
+    fn follow_or_lead(
+        self: &Arc<Self>,
+        key: &Key,
+    ) -> (Option<watch::Receiver<RunState>>, Option<Leader>) {
+        let mut runs = self.runs();
+        let newest = runs.get(key).map(|run| run.subscribe());
+        let is_open = newest
+            .iter()
+            .any(|run| matches!(*run.borrow(), RunState::Open));
+        let leader = (!is_open).then(|| {
+            let run = Arc::new(SharedRun::new(RunState::Open));
+            runs.insert(key.clone(), Arc::clone(&run));
+            Leader {
                 all: Arc::clone(self),
                 key: key.clone(),
-                arrivals: AtomicU64::new(0),
-                last_run: Arc::default(),
-            });
-            groups.insert(key, Arc::downgrade(&group));
-            group
-        })
+                run,
+                outcome: None,
+            }
+        });
+        (newest, leader)
     }
 }
 
-impl Drop for Group {
-    fn drop(&mut self) {
-        let mut groups = self.all.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if groups
-            .get(&self.key)
-            .is_some_and(|group| group.strong_count() == 0)
-        {
-            groups.remove(&self.key);
+async fn outcome_of(run: Option<watch::Receiver<RunState>>) -> Option<Box<Outcome>> {
+    let mut run = run?;
+    loop {
+        if let RunState::Ended(outcome) = &*run.borrow_and_update() {
+            return outcome.clone();
         }
+        run.changed().await.ok()?;
     }
 }
 
 impl Leader {
-    /// Has to precede each view that the query takes. Returns whether other requests may get the outcome.
-    pub fn begin(&mut self) -> bool {
-        self.run.covers = self.group.arrivals.load(SeqCst);
-        self.run.covers > 1
+    /// Has to precede the query's first view. Returns whether other requests may get the outcome.
+    pub fn begin(&self) -> bool {
+        self.run.send_replace(RunState::Begun);
+        !self.run.is_closed()
     }
 
     pub fn finish(mut self, outcome: Outcome) {
-        self.run.outcome = Some(outcome);
+        self.outcome = Some(Box::new(outcome));
+    }
+}
+
+impl Drop for Leader {
+    fn drop(&mut self) {
+        let mut runs = self.all.runs();
+        if runs
+            .get(&self.key)
+            .is_some_and(|newest| Arc::ptr_eq(newest, &self.run))
+        {
+            runs.remove(&self.key);
+        }
+        self.run.send_replace(RunState::Ended(self.outcome.take()));
+    }
+}
+
+/// The handler of a request. If it is dropped while it leads a run, it goes on in a task of its own until the followers have left.
+pub struct DetachableHandler<T: 'static> {
+    work: LocalBoxFuture<'static, T>,
+    stats: Rc<QueryStats>,
+}
+
+impl<T> DetachableHandler<T> {
+    pub async fn run(work: LocalBoxFuture<'static, T>) -> T {
+        let mut handler = Self {
+            work,
+            stats: Rc::default(),
+        };
+        handler.stats.collect(&mut handler.work).await
+    }
+}
+
+impl<T> Drop for DetachableHandler<T> {
+    fn drop(&mut self) {
+        let run = self.stats.led_run.take().upgrade();
+        if let Some(run) = run.filter(|run| !run.is_closed()) {
+            let work = std::mem::replace(&mut self.work, pending().boxed_local());
+            spawn(Class::Query, async move {
+                select(work, pin!(run.closed())).await;
+            })
+            .detach();
+        }
     }
 }

@@ -5,6 +5,7 @@
 
 use std::any::Any;
 use std::cell::RefCell;
+use std::ops::RangeInclusive;
 use std::rc::Rc;
 
 use futures_util::future::LocalBoxFuture;
@@ -112,6 +113,11 @@ pub trait QuerySource {
         caller: &'a Caller,
         question: MetricsQuestion,
     ) -> LocalBoxFuture<'a, Result<FrontendJobs<Partials>, TraceSourceError>>;
+
+    /// Whether a query of this range, in Unix nanoseconds, may read the bucket.
+    fn has_blocks(&self, _tenant: &str, _range: &RangeInclusive<u64>) -> bool {
+        true
+    }
 
     /// Whether the tenant has sampling policies now, so that `with(unsampled=true)` reads its spans before sampling.
     fn has_unsampled(&self, _tenant: &str) -> bool {

@@ -28,6 +28,12 @@ pub const MORE_JOBS_IF_PRUNED: usize = 16;
 /// A stream whose client has not taken a message for so long gets memory after all other queries, and no equal or limited query waits for it.
 pub const STALLED_CLIENT: Duration = Duration::from_secs(5);
 
+/// How long a request waits for an equal one that has begun, so that further ones can join its own run.
+pub const EQUAL_QUERY_WAIT: Duration = Duration::from_millis(250);
+
+/// A job that fails as unavailable after this time has held its slot in vain, as one that has timed out.
+pub const STUCK_JOB: Duration = Duration::from_secs(10);
+
 /// How often a query that waits at `max_concurrent_queries` looks whether that has changed.
 pub const LIMIT_POLL_INTERVAL: Duration = Duration::from_secs(1);
 

@@ -2,15 +2,17 @@
 
 use std::rc::Rc;
 
+use futures_util::future::LocalBoxFuture;
 use vivace_engine::{SortPosition, TraceResult};
 use vivace_model::TraceId;
 use vivace_protocol::internal::Caller;
 use vivace_shards::memory::{Charge, Kind, charge};
+use vivace_shards::time::{Instant, timeout};
 
 use crate::api::Api;
 use crate::error::QueryError;
 use crate::jobs::{Remembered, SearchSpec};
-use crate::limits::ANSWER_FACTOR;
+use crate::limits::{ANSWER_FACTOR, STREAM_PERIOD};
 use crate::metrics::Op;
 use crate::params::{Cursor, SearchPlan};
 use crate::run::{Page, Progress, Runner, TenantTrace, no_memory};
@@ -25,16 +27,21 @@ pub struct Paged {
     pub charge: Charge,
 }
 
+/// Periodically takes the traces that are certain to be on the page.
+pub(crate) type InterimSink<'s> =
+    dyn Fn(Vec<TenantTrace>, Progress) -> LocalBoxFuture<'s, Result<(), QueryError>> + 's;
+
 impl Api {
     /// The next traces of an order.
     pub(crate) async fn page(
         &self,
         query: &Scheduled<'_>,
         plan: &SearchPlan,
-        after: Option<SortPosition>,
+        interim: Option<&InterimSink<'_>>,
     ) -> Result<(Paged, Progress), QueryError> {
         let question = &plan.spec.question;
-        let mut page = Page::new(question.options, after);
+        let paging = plan.page.unwrap_or_default();
+        let mut page = Page::new(question.options, paging.after);
         let mut memory = charge(0, Kind::Query);
         let (mut from, mut progress) = (question.options.from, Progress::default());
         let is_left = loop {
@@ -46,7 +53,14 @@ impl Api {
             spec.question.options.from = from;
             let spec = Rc::new(spec);
             let mut runner = self.search_jobs(query, &spec, plan.empty).await?;
-            let round = self.round(query.callers, &spec, &mut runner, &mut page, &mut memory);
+            let round = self.round(
+                query.callers,
+                &spec,
+                &mut runner,
+                &mut page,
+                &mut memory,
+                interim,
+            );
             round.await?;
             progress = progress.and(runner.progress());
             match page.next_round() {
@@ -55,7 +69,8 @@ impl Api {
                 None => break progress.is_restricted || runner.newest_left().is_some(),
             }
         };
-        let next = page.next_page(is_left).map(|(after, from)| Cursor {
+        let next = page.next_page(is_left).filter(|_| paging.has_cursor);
+        let next = next.map(|(after, from)| Cursor {
             order: question.options.order,
             start: *question.window.start(),
             end: *question.window.end(),
@@ -86,11 +101,18 @@ impl Api {
         runner: &mut Runner<Vec<TraceResult>>,
         page: &mut Page,
         memory: &mut Charge,
+        interim: Option<&InterimSink<'_>>,
     ) -> Result<(), QueryError> {
         let source = &self.queries()?.source;
+        let mut due = Instant::now() + STREAM_PERIOD;
         loop {
-            while !page.is_enough(runner.newest_left()) {
-                let Some(found) = runner.next().await else {
+            let is_due = || interim.is_some() && Instant::now() >= due;
+            while !page.is_enough(runner.newest_left()) && !is_due() {
+                let next = match interim {
+                    Some(_) => timeout(due - Instant::now(), runner.next()).await,
+                    None => Ok(runner.next().await),
+                };
+                let Ok(Some(found)) = next else {
                     break;
                 };
                 let (tenant, found) = found?;
@@ -98,9 +120,16 @@ impl Api {
                 let bytes = page.memory_bytes().await as u64;
                 runner.resize(memory, bytes, 0).await.map_err(no_memory)?;
             }
-            let parts = page.take_parts();
-            if parts.is_empty() {
+            let newest = runner.newest_left();
+            let parts = page.take_parts(newest);
+            // The parts that filled the page may have been further ones of traces that are whole already.
+            if parts.is_empty() && page.is_enough(newest) {
                 return Ok(());
+            }
+            if let Some(send) = interim.filter(|_| parts.is_empty() && is_due()) {
+                let sent = send(page.take_certain(newest), runner.progress());
+                runner.during(sent).await?;
+                due = Instant::now() + STREAM_PERIOD;
             }
             for (tenant, parts) in parts {
                 let Some(caller) = callers.get(tenant) else {
@@ -109,8 +138,12 @@ impl Api {
                 let (places, parts): (Vec<SortPosition>, Vec<TraceResult>) =
                     parts.into_iter().unzip();
                 let ids: Vec<TraceId> = parts.iter().map(|part| part.trace_id).collect();
-                let whole = source.complete(caller, Rc::clone(spec), parts);
-                let whole = runner.during(whole).await?;
+                let complete = async || {
+                    source
+                        .complete(caller, Rc::clone(spec), parts.clone())
+                        .await
+                };
+                let whole = runner.during_retries(complete).await?;
                 let found_at = ids.into_iter().zip(places).collect();
                 page.put_whole(tenant, &found_at, whole);
                 vivace_shards::breathe().await;

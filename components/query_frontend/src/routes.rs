@@ -12,6 +12,7 @@ use vivace_shards::http::{Methods, RequestContext, Response, Route, TemplateErro
 use vivace_shards::memory::Kind;
 
 use crate::api::{Api, ApiDeps};
+use crate::equal_queries::DetachableHandler;
 use crate::execute::TagsOf;
 use crate::limits::DIFF_REQUEST_BYTES;
 use crate::params::CausesRoute;
@@ -155,10 +156,14 @@ impl Frontend {
         let answer = Rc::new(answer);
         let path = format!("{}{path}", self.prefix());
         let route = Route::new(Methods::Any, &path, async move |request: RequestContext| {
-            api.query(request, async |request, callers| {
-                answer(&api, request, callers).await
-            })
-            .await
+            let (api, answer) = (Rc::clone(&api), Rc::clone(&answer));
+            let work = async move {
+                api.query(request, async |request, callers| {
+                    answer(&api, request, callers).await
+                })
+                .await
+            };
+            DetachableHandler::run(Box::pin(work)).await
         })?;
         Ok(route.class(Class::Query).vary())
     }

@@ -6,10 +6,13 @@ use std::ops::RangeInclusive;
 use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::{LocalBoxFuture, poll_immediate};
-use vivace_admission::{Description, Origin, QueueFull, Scheduler, TenantLimit, Ticket};
+use vivace_admission::{
+    Aborted, DataSource, Description, Origin, QueueFull, Retry, Scheduler, TenantLimit, Ticket,
+};
 use vivace_messages::TraceSourceError;
 use vivace_protocol::internal::Caller;
 use vivace_shards::time::{Instant, timeout};
@@ -18,7 +21,7 @@ use crate::answer::Encoded;
 use crate::api::Api;
 use crate::equal_queries::{EqualQueries, Leader, Role};
 use crate::error::QueryError;
-use crate::limits::{LIMIT_POLL_INTERVAL, MAX_ATTEMPTS, STALLED_CLIENT};
+use crate::limits::{LIMIT_POLL_INTERVAL, MAX_ATTEMPTS, STALLED_CLIENT, STUCK_JOB};
 use crate::metrics::Op;
 use crate::params::{MetricsCall, RawTags, SearchPlan, TagsPlan};
 use crate::run::Progress;
@@ -47,6 +50,8 @@ pub(crate) struct Submission {
     pub text: Arc<str>,
     /// Unix nanoseconds.
     pub range: RangeInclusive<u64>,
+    /// It has a baseline too.
+    pub reads_beyond_range: bool,
     /// Requests of the same callers with the same key can share a response.
     pub key: Option<String>,
 }
@@ -58,6 +63,7 @@ impl Submission {
             op: Op::Search,
             text: Arc::clone(&question.query),
             range: question.window.clone(),
+            reads_beyond_range: false,
             key,
         }
     }
@@ -68,6 +74,7 @@ impl Submission {
             op: Op::Metrics,
             text: text.into(),
             range: request.start..=request.end,
+            reads_beyond_range: false,
             key: Some(key),
         }
     }
@@ -78,6 +85,7 @@ impl Submission {
             op: Op::Metadata,
             text: text.trim().into(),
             range: plan.window.start..=plan.window.end,
+            reads_beyond_range: false,
             key: None,
         }
     }
@@ -88,7 +96,7 @@ pub(crate) struct Scheduled<'q> {
     pub callers: &'q [Caller],
     pub ticket: Ticket,
     leader: RefCell<Option<Leader>>,
-    has_followers: Cell<bool>,
+    pub has_followers: Cell<bool>,
     stats: Rc<QueryStats>,
 }
 
@@ -128,6 +136,20 @@ impl Drop for Scheduled<'_> {
             .update(|sum| sum + self.ticket.cpu_time());
     }
 }
+
+/// Tells the scheduler if work has failed after a long wait, so that the queries behind it do not wait as long in turn.
+pub(crate) fn report_if_stuck(ticket: &Ticket, error: &TraceSourceError, began: Instant) {
+    let waited = began.elapsed();
+    match error {
+        TraceSourceError::Unavailable(_) if waited < STUCK_JOB => {}
+        TraceSourceError::Unavailable(_) | TraceSourceError::TimedOut(_) => {
+            ticket.report_bucket_failure(waited)
+        }
+        _ => {}
+    }
+}
+
+const BUCKET_FAILING: &str = "the query was queued behind jobs that are timing out or failing; check the object store, the queriers and the live stores, and retry";
 
 type Attempt<'a> = dyn Fn() -> LocalBoxFuture<'a, Result<Encoded, QueryError>> + 'a;
 
@@ -216,8 +238,16 @@ impl Api {
         let (tenant, stats) = (tenant_label(callers), QueryStats::current());
         self.check_queue_enabled(&tenant)?;
         stats.query.replace(Arc::clone(&submission.text));
+        let source = &self.queries()?.source;
+        let has_blocks = |caller: &Caller| source.has_blocks(&caller.tenant, &submission.range);
+        let reads_blocks = submission.reads_beyond_range || callers.iter().any(has_blocks);
         let description = Description {
             origin: Origin::Client,
+            source: if reads_blocks {
+                DataSource::Blocks
+            } else {
+                DataSource::LiveData
+            },
             tenants: self.tenant_limits(callers),
             principal: Arc::clone(&stats.principal),
             operation: submission.op.label(),
@@ -249,30 +279,27 @@ impl Api {
     ) -> Result<Encoded, QueryError> {
         let work = pin!(async {
             if let Some(key) = key {
-                match self
-                    .deps
-                    .shared
-                    .equal_queries
-                    .join(query.callers, key)
-                    .await
-                {
+                let equal_queries = &self.deps.shared.equal_queries;
+                match equal_queries.join(query.callers, key).await {
                     Role::Leader(leader) => query.leader.replace(Some(leader)),
                     Role::Follower(outcome) => return Ok((*outcome)?),
                 };
             }
-            let outcome = self.run_attempts(query, attempt).await;
-            match (query.leader.take(), &outcome) {
-                (Some(leader), Ok(encoded)) => leader.finish(Ok(encoded.clone())),
-                (Some(leader), Err(QueryError::Source(error))) => leader.finish(Err(error.clone())),
-                _ => {}
-            }
-            outcome
+            self.run_attempts(query, attempt).await
         });
-        query
-            .ticket
-            .unless_canceled(work)
-            .await
-            .unwrap_or(Err(QueryError::Canceled))
+        let outcome = match query.ticket.unless_aborted(work).await {
+            Ok(outcome) => outcome,
+            Err(Aborted::Canceled) => Err(QueryError::Canceled),
+            Err(Aborted::BucketFailing) => {
+                Err(TraceSourceError::Unavailable(BUCKET_FAILING.into()).into())
+            }
+        };
+        match (query.leader.take(), &outcome) {
+            (Some(leader), Ok(encoded)) => leader.finish(Ok(encoded.clone())),
+            (Some(leader), Err(QueryError::Source(error))) => leader.finish(Err(error.clone())),
+            _ => {}
+        }
+        outcome
     }
 
     async fn run_attempts(
@@ -280,36 +307,32 @@ impl Api {
         query: &Scheduled<'_>,
         attempt: &Attempt<'_>,
     ) -> Result<Encoded, QueryError> {
-        let (queued, views) = (
-            self.metrics.queue.queued_jobs(&tenant_label(query.callers)),
-            Cell::new(1),
-        );
+        let queued = self.metrics.queue.queued_jobs(&tenant_label(query.callers));
         let queued_since = Cell::new(Some(Instant::now()));
         queued.set(1);
-        let with_current_blocks = async || loop {
+        let with_current_blocks = async || {
             if let Some(since) = queued_since.take() {
                 queued.set(0);
                 self.metrics.queue.waited(since.elapsed());
             }
-            query.has_followers.set(
-                query
-                    .leader
-                    .borrow_mut()
-                    .as_mut()
-                    .is_some_and(Leader::begin),
-            );
-            match attempt().await {
-                Err(QueryError::Source(TraceSourceError::Outdated(_)))
-                    if views.get() < MAX_ATTEMPTS =>
-                {
-                    views.update(|count| count + 1)
-                }
-                outcome => return outcome,
+            let has_followers = query.leader.borrow().as_ref().is_some_and(Leader::begin);
+            query.has_followers.set(has_followers);
+            let (began, outcome) = (Instant::now(), attempt().await);
+            // Planning reads the bucket too.
+            if let Err(QueryError::Source(error)) = &outcome {
+                report_if_stuck(&query.ticket, error, began);
             }
+            outcome
         };
-        let lacks_memory =
-            |error: &QueryError| matches!(error, QueryError::Source(error) if error.is_busy());
-        let mut run = pin!(query.ticket.run(with_current_blocks, lacks_memory));
+        let mut views = 1..MAX_ATTEMPTS;
+        let classify = |error: &QueryError| match error {
+            QueryError::Source(TraceSourceError::Busy(_)) => Some(Retry::ForMemory),
+            QueryError::Source(TraceSourceError::Outdated(_)) => {
+                views.next().map(|_| Retry::After(Duration::ZERO))
+            }
+            _ => None,
+        };
+        let mut run = pin!(query.ticket.run(with_current_blocks, classify));
         // Its tenant's limit may be raised while it waits.
         let mut limits = self.tenant_limits(query.callers);
         while queued_since.get().is_some()

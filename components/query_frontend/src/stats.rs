@@ -6,12 +6,14 @@ use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use vivace_protocol::access::Grant;
 use vivace_protocol::internal::Cost;
 use vivace_shards::time::Instant;
+
+use crate::equal_queries::SharedRun;
 
 thread_local! {
     static CURRENT: RefCell<Option<Rc<QueryStats>>> = const { RefCell::new(None) };
@@ -44,12 +46,15 @@ pub struct QueryStats {
     /// The TraceQL that was scheduled last.
     pub(crate) query: RefCell<Arc<str>>,
     pub(crate) cpu_time: Cell<Duration>,
+    /// The run that equal requests wait for.
+    pub(crate) led_run: Rc<Cell<Weak<SharedRun>>>,
 }
 
 impl QueryStats {
     pub(crate) fn of_request(grant: &Grant) -> Rc<Self> {
         Rc::new(Self {
             principal: Arc::clone(&grant.principal.name),
+            led_run: Rc::clone(&Self::current().led_run),
             ..Self::default()
         })
     }

@@ -14,7 +14,7 @@ use vivace_query_frontend::Frontend;
 use vivace_sampler_io::MESSAGE_VERSION;
 use vivace_shards::grpc::{self, Call};
 use vivace_shards::http::{Methods, Router};
-use vivace_shards::limits::PEER_MESSAGE_BYTES;
+use vivace_shards::limits::{PEER_MESSAGE_BYTES, PEER_RESPONSE_BYTES};
 use vivace_shards::{BoxError, peer};
 
 use crate::cluster::Cluster;
@@ -154,14 +154,13 @@ pub fn internal_router(process: &Arc<Process>, shard: &Shard) -> Result<Router, 
 /// The gRPC server of the process.
 pub fn grpc_server(process: &Arc<Process>, served: &Served) -> Result<grpc::Server, BoxError> {
     // What other processes are asked may be larger than what clients should send.
-    let least = match served.answers.is_some() || process.target == Target::Sampler {
-        true => PEER_MESSAGE_BYTES,
-        false => 0,
-    };
+    let serves_peers = served.answers.is_some() || process.target == Target::Sampler;
+    let [min_recv, min_send] =
+        [PEER_MESSAGE_BYTES, PEER_RESPONSE_BYTES].map(|bytes| if serves_peers { bytes } else { 0 });
     let config = &process.config.server;
     let mut server = grpc::Server::new()
-        .max_recv_message_bytes(config.grpc_server_max_recv_msg_size.max(least))
-        .max_send_message_bytes(config.grpc_server_max_send_msg_size.max(least))
+        .max_recv_message_bytes(config.grpc_server_max_recv_msg_size.max(min_recv))
+        .max_send_message_bytes(config.grpc_server_max_send_msg_size.max(min_send))
         .health(process.health.clone())
         .reflection(DESCRIPTORS)?;
     if let Some(frontend) = &served.frontend {

@@ -4,6 +4,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use super::status::{Code, Status};
 use crate::http::{ChargedBuf, Refused, compression::Encoding};
+use crate::limits::PEER_MESSAGE_BYTES;
 use crate::memory::Kind;
 
 /// Flag and length.
@@ -126,6 +127,8 @@ impl FrameDecoder {
             }
             let buffer = |kind| ChargedBuf::new(size, Some(size), kind).map_err(over_budget);
             let data = match self.is_response {
+                // Only the result of a job is so large.
+                true if size > PEER_MESSAGE_BYTES => buffer(Kind::Query)?,
                 true => buffer(Kind::Connection).or_else(|_| buffer(Kind::Lookup))?,
                 false => buffer(Kind::Ingest)?,
             };

@@ -20,7 +20,7 @@ use crate::http::MinimumProgress;
 use crate::http::client::{ClientOptions, Version};
 use crate::limits::{
     PEER_ANSWER_TIMEOUT, PEER_CONNECT_TIMEOUT, PEER_CONNECT_WAIT, PEER_MESSAGE_BYTES,
-    PEER_REQUESTS, PEER_SILENCE, PEER_WAITING,
+    PEER_REQUESTS, PEER_RESPONSE_BYTES, PEER_SILENCE, PEER_WAITING,
 };
 use crate::memory::{self, Kind, OverBudget};
 use crate::time::{self, Instant};
@@ -209,7 +209,7 @@ impl Connection {
             let client = client.map_err(|reason| RemoteError::NoConnection { peer, reason })?;
             let options = CallOptions {
                 timeout: Some(deadline - Instant::now()),
-                max_recv_message_bytes: PEER_MESSAGE_BYTES,
+                max_recv_message_bytes: PEER_RESPONSE_BYTES,
                 ..CallOptions::default()
             };
             let status = match client.try_unary(METHOD, message.clone(), &options).await {

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures_util::future::{Either, select};
 
 use crate::grpc::{Call, Code, Server, Status};
-use crate::limits::{PEER_MESSAGE_BYTES, PEER_STOP_GRACE};
+use crate::limits::{PEER_MESSAGE_BYTES, PEER_RESPONSE_BYTES, PEER_STOP_GRACE};
 use crate::time;
 
 /// The gRPC method that is asked.
@@ -21,7 +21,7 @@ where
 {
     let server = Server::new()
         .max_recv_message_bytes(PEER_MESSAGE_BYTES)
-        .max_send_message_bytes(PEER_MESSAGE_BYTES);
+        .max_send_message_bytes(PEER_RESPONSE_BYTES);
     add(server, versions, answer)
 }
 

@@ -12,7 +12,7 @@ use vivace_shards::http::response::text;
 use vivace_shards::http::{
     FrameSource, Methods, RequestContext, Response, ResponseBody, Router, ServerOptions, serve,
 };
-use vivace_shards::limits::PEER_MESSAGE_BYTES;
+use vivace_shards::limits::{PEER_MESSAGE_BYTES, PEER_RESPONSE_BYTES};
 use vivace_shards::net::{ListenOptions, TcpListener};
 use vivace_shards::peer::{self, Connection, ConnectionOptions, RemoteError};
 use vivace_shards::sim::{Ended, Sim};
@@ -142,7 +142,8 @@ fn messages_over_the_limit_are_refused_at_once() {
     let huge = || Bytes::from(vec![1; PEER_MESSAGE_BYTES + 1]);
     let router = move || {
         let answer = async move |message: Bytes| match &message[1..] {
-            b"huge" => Ok(huge()),
+            // Its pages are never touched.
+            b"huge" => Ok(vec![0; PEER_RESPONSE_BYTES + 1].into()),
             _ => Ok(message),
         };
         Router::open().mount_grpc(peer::server(1..=1, answer))
@@ -154,9 +155,9 @@ fn messages_over_the_limit_are_refused_at_once() {
         assert!(matches!(large, RemoteError::TooLarge { .. }), "{large}");
         let answer = peer.ask(message("huge")).await.unwrap_err();
         assert!(asked.elapsed() < Duration::from_millis(100));
-        for error in [large, answer] {
+        for (error, limit) in [(large, PEER_MESSAGE_BYTES), (answer, PEER_RESPONSE_BYTES)] {
             let text = error.to_string();
-            assert!(text.contains(&PEER_MESSAGE_BYTES.to_string()), "{text}");
+            assert!(text.contains(&limit.to_string()), "{text}");
             assert!(!error.is_retryable());
         }
         assert_eq!(peer.ask(message("small")).await, Ok(message("small")));

@@ -6,7 +6,8 @@
 
 use std::collections::BTreeSet;
 
-use super::{Origin, Phase, Policy, QueryId};
+use self::ClaimClass::{Job, Large, Small};
+use super::{DataSource, Origin, Phase, Policy, QueryId};
 
 /// In parts of [`super::Capacity::result_bytes`]: the largest small claim; all small claims together; the same while a claim is exclusive.
 const SMALL_CLAIM_PART: u64 = 32;
@@ -35,6 +36,15 @@ impl Claim {
     pub fn is_exclusive(&self) -> bool {
         self.bytes == EXCLUSIVE
     }
+}
+
+/// Claims of one class share a limit, and wait only for each other.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ClaimClass {
+    /// Jobs of peers wait for no query here: that query may be waiting for the same peer.
+    Job,
+    Large,
+    Small,
 }
 
 #[derive(Default)]
@@ -77,68 +87,73 @@ impl Policy {
     }
 
     fn change_claim(&mut self, id: QueryId, change: &dyn Fn(&mut Claim)) {
-        let Some(before) = self.queries.get(&id).map(|query| query.claim) else {
-            return;
-        };
+        let before = self.queries[&id].claim;
         let mut after = before;
         change(&mut after);
         self.update(id, |query| query.claim = after);
-        self.claims
-            .line
-            .remove(&(before.is_stalled, before.turn, id));
+        let line = &mut self.claims.line;
+        line.remove(&(before.is_stalled, before.turn, id));
         if after.bytes > 0 {
-            self.claims.line.insert((after.is_stalled, after.turn, id));
+            line.insert((after.is_stalled, after.turn, id));
         }
         if before.bytes > 0 || after.bytes > 0 {
             self.grant_claims();
         }
     }
 
-    fn grant_claims(&mut self) {
-        let limit = self.capacity.result_bytes;
-        // Jobs of peers wait for no query here: that query may be waiting for the same peer.
-        let (mut jobs, mut large, mut small) = (Vec::new(), Vec::new(), Vec::new());
-        for (.., id) in &self.claims.line {
-            let query = &self.queries[id];
-            let line = match query.origin {
-                Origin::Client if query.claim.bytes <= limit / SMALL_CLAIM_PART => &mut small,
-                Origin::Client => &mut large,
-                Origin::Peer | Origin::Maintenance => &mut jobs,
-            };
-            line.push((*id, query.claim));
+    fn claim_class(&self, id: QueryId) -> ClaimClass {
+        let query = &self.queries[&id];
+        let is_small = query.claim.bytes <= self.capacity.result_bytes / SMALL_CLAIM_PART;
+        match query.origin {
+            Origin::Client if is_small => Small,
+            Origin::Client => Large,
+            Origin::Peer | Origin::Maintenance => Job,
         }
-        let first = large
-            .first()
-            .map(|(_, claim)| claim)
-            .filter(|claim| !claim.is_stalled);
-        let is_tight = !jobs.is_empty() || first.is_some_and(Claim::is_exclusive);
-        self.claims.first_large = first.map_or(0, |claim| claim.turn);
-        let limits = match is_tight {
-            true => [0, 0, limit / TIGHT_SMALL_CLAIMS_PART],
-            false => [0, limit, limit / SMALL_CLAIMS_PART],
-        };
-        let served = large.first().map(|(id, _)| *id);
-        for (line, limit) in [jobs, large, small].into_iter().zip(limits) {
-            let mut sum = 0_u64;
-            for (position, (id, claim)) in line.into_iter().enumerate() {
-                sum = sum.saturating_add(claim.bytes);
-                let is_denied = position > 0 && sum > limit;
-                if is_denied != claim.is_denied {
-                    self.update(id, |query| query.claim.is_denied = is_denied);
-                    if is_denied {
-                        self.preempt(id);
-                    }
-                }
+    }
+
+    /// Grants the first claim of a class, and the next ones while they fit into `limit` together. Returns the first.
+    fn grant_class(&mut self, class: ClaimClass, limit: u64) -> Option<QueryId> {
+        let ids = self.claims.line.iter().map(|(.., id)| *id);
+        let ids = Vec::from_iter(ids.filter(|id| self.claim_class(*id) == class));
+        // The claims before it may be waiting for the bucket. A second large claim might not fit into memory.
+        let is_live = |id: &&QueryId| self.queries[id].source == DataSource::LiveData;
+        let first_live = ids.iter().find(is_live);
+        let exempt = [ids.first(), first_live.filter(|_| class != Large)];
+        let mut sum = 0_u64;
+        for id in &ids {
+            let claim = self.queries[id].claim;
+            sum = sum.saturating_add(claim.bytes);
+            let is_denied = sum > limit && !exempt.contains(&Some(id));
+            if is_denied != claim.is_denied {
+                self.update(*id, |query| query.claim.is_denied = is_denied);
+            }
+            if is_denied {
+                self.preempt(*id);
             }
         }
+        ids.first().copied()
+    }
+
+    fn grant_claims(&mut self) {
+        let limit = self.capacity.result_bytes;
+        // A job claims only after it was refused memory, and then claims all of it.
+        let has_job = self.grant_class(Job, 0).is_some();
+        let served = self.grant_class(Large, if has_job { 0 } else { limit });
+        let active = served.map(|id| self.queries[&id].claim);
+        let active = active.filter(|claim| !claim.is_stalled);
+        self.claims.first_large = active.map_or(0, |claim| claim.turn);
+        let is_tight = has_job || active.is_some_and(|claim| claim.is_exclusive());
+        let small_part = if is_tight {
+            TIGHT_SMALL_CLAIMS_PART
+        } else {
+            SMALL_CLAIMS_PART
+        };
+        self.grant_class(Small, limit / small_part);
         if !std::mem::replace(&mut self.claims.is_tight, is_tight) && is_tight {
             // Views and lists of split traces take memory that no claim covers.
-            let others = self
-                .queries
-                .iter()
-                .skip(1)
-                .filter(|(id, _)| Some(**id) != served);
-            let queued = others.filter(|(_, query)| query.slots.is_empty() && query.demand > 0);
+            let queued = self.queries.iter().skip(1).filter(|(id, query)| {
+                Some(**id) != served && query.slots.is_empty() && query.demand > 0
+            });
             for id in Vec::from_iter(queued.map(|(id, _)| *id)) {
                 self.preempt(id);
             }
@@ -146,7 +161,7 @@ impl Policy {
     }
 
     fn preempt(&mut self, id: QueryId) {
-        if self.phase(id) == Phase::Begun {
+        if self.queries[&id].phase == Phase::Begun {
             self.update(id, |query| query.phase = Phase::Preempted);
             self.notified.push(id);
         }

@@ -1,8 +1,10 @@
 //! The scheduling policy, as a state machine without clocks, locks or I/O.
 //!
-//! A query needs a **slot** to begin, and one for each running job. `slots.rs` hands them out, and `memory.rs` decides which queries
-//! may hold results.
+//! A query needs a **slot** to begin, and one for each running job. `slots.rs` hands them out, `memory.rs` decides which queries
+//! may hold results, `chunks.rs` which jobs may decode, and `deadline.rs` when a wait ends in an error.
 
+mod chunks;
+mod deadline;
 mod memory;
 mod slots;
 #[cfg(test)]
@@ -12,6 +14,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+pub(crate) use self::chunks::ChunkPosition;
+pub(crate) use self::deadline::{MemoryHolders, OPEN_CHUNKS_BY_RETRY};
 use self::slots::{LANES, Lane, LaneQueue};
 
 /// Counts up, so a lower one is older.
@@ -21,7 +25,7 @@ pub(crate) type QueryId = u64;
 const IDLE_CREDIT: Duration = Duration::from_secs(1);
 
 /// What a process has for queries.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Capacity {
     /// The slots that keep the CPUs busy if no job waits for the bucket.
     pub min_slots: usize,
@@ -40,6 +44,19 @@ pub enum Origin {
     Peer,
     /// One job of a redaction's search.
     Maintenance,
+}
+
+/// What a query or a chunk reads. Each source has its own slots and chunks, so live data never waits for the bucket.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum DataSource {
+    /// A query may read live data too.
+    #[default]
+    Blocks,
+    LiveData,
+}
+
+impl DataSource {
+    pub(crate) const ALL: [Self; 2] = [Self::Blocks, Self::LiveData];
 }
 
 #[derive(Clone, Debug)]
@@ -81,6 +98,7 @@ enum Phase {
 struct Query {
     tenants: Vec<Arc<str>>,
     origin: Origin,
+    source: DataSource,
     phase: Phase,
     /// Jobs that it is ready to start.
     demand: usize,
@@ -94,26 +112,40 @@ struct Query {
     /// Another query was in the process at some time of its life.
     had_company: bool,
     claim: memory::Claim,
+    /// Since when it has lacked memory although the others had to make room. Its deadline counts from then.
+    exclusive_since: Option<Duration>,
+    has_given_up: bool,
 }
 
 #[derive(Default)]
 struct Tenant {
     queries: usize,
     /// Queries of clients that have no slot.
-    waiting: usize,
+    waiting: isize,
     /// Queries of clients that have passed `max_concurrent`.
-    admitted: usize,
+    admitted: isize,
     max_concurrent: usize,
     work: Duration,
-    lanes: [LaneQueue; LANES],
+    /// By source.
+    lanes: [[LaneQueue; LANES]; 2],
+    /// When a job on its blocks last succeeded.
+    last_block_job: Option<Duration>,
     next_memory_turn: u64,
 }
 
+#[derive(Default)]
 pub(crate) struct Policy {
     pub capacity: Capacity,
-    /// The slots that are handed out before tenants and lanes get only their minimum shares.
+    /// The slots of each source that are handed out before tenants and lanes get only their minimum shares.
     width: usize,
-    used_slots: usize,
+    /// By source.
+    used_slots: [usize; 2],
+    chunks: [chunks::ChunkQueue; 2],
+    chunk_limits: Vec<(QueryId, usize)>,
+    /// Counts the chunks that were opened beside another.
+    pub chunk_overlaps: u64,
+    /// A query has reached its deadline, so the next ones do not wait as long.
+    is_out_of_memory: bool,
     next_id: QueryId,
     queries: BTreeMap<QueryId, Query>,
     tenants: BTreeMap<Arc<str>, Tenant>,
@@ -123,22 +155,22 @@ pub(crate) struct Policy {
     pub notified: Vec<QueryId>,
 }
 
+/// Returns a query that has not left, or one of its tenants.
+fn known<'m, K: Ord, V>(map: &'m mut BTreeMap<K, V>, key: &K) -> &'m mut V {
+    map.get_mut(key).expect("the query has not left")
+}
+
 impl Query {
     /// Adds it to its tenants' counters, or with -1 removes it.
     fn count(&self, tenants: &mut BTreeMap<Arc<str>, Tenant>, sign: isize) {
         let is_admitted = !(matches!(self.phase, Phase::Entered | Phase::Limited)
             || (self.claim.is_stalled && self.is_waiting_for_client));
-        for name in self
-            .tenants
-            .iter()
-            .filter(|_| self.origin == Origin::Client)
-        {
-            if let Some(Tenant {
-                waiting, admitted, ..
-            }) = tenants.get_mut(name)
-            {
-                *waiting = waiting.wrapping_add_signed(sign * isize::from(self.slots.is_empty()));
-                *admitted = admitted.wrapping_add_signed(sign * isize::from(is_admitted));
+        if self.origin == Origin::Client {
+            for name in &self.tenants {
+                let tenant = known(tenants, name);
+                tenant.waiting += sign * isize::from(self.slots.is_empty());
+                tenant.admitted += sign * isize::from(is_admitted);
+                assert!(tenant.waiting >= 0 && tenant.admitted >= 0);
             }
         }
     }
@@ -149,13 +181,8 @@ impl Policy {
         Self {
             capacity,
             width: capacity.query_slots,
-            used_slots: 0,
             next_id: first_id,
-            queries: BTreeMap::new(),
-            tenants: BTreeMap::new(),
-            limited: BTreeSet::new(),
-            claims: memory::Claims::default(),
-            notified: Vec::new(),
+            ..Self::default()
         }
     }
 
@@ -163,15 +190,13 @@ impl Policy {
     pub fn enter(
         &mut self,
         origin: Origin,
+        source: DataSource,
         limits: &[TenantLimit],
         max_waiting: usize,
     ) -> Result<QueryId, QueueFull> {
-        let waiting = |limit: &TenantLimit| {
-            self.tenants
-                .get(&limit.tenant)
-                .map_or(0, |tenant| tenant.waiting)
-        };
-        if limits.iter().any(|limit| waiting(limit) >= max_waiting) {
+        let tenants = Vec::from_iter(limits.iter().map(|limit| Arc::clone(&limit.tenant)));
+        let waiting = |name| self.tenants.get(name).map_or(0, |one| one.waiting as usize);
+        if tenants.iter().any(|name| waiting(name) >= max_waiting) {
             return Err(QueueFull);
         }
         // A tenant that takes less than its share must not save up more than the credit.
@@ -196,11 +221,9 @@ impl Policy {
             None => self.width = self.width.max(self.capacity.query_slots),
         }
         let query = Query {
-            tenants: limits
-                .iter()
-                .map(|limit| Arc::clone(&limit.tenant))
-                .collect(),
+            tenants,
             origin,
+            source,
             had_company: !self.queries.is_empty(),
             claim: memory::Claim::new(turn),
             ..Query::default()
@@ -215,12 +238,14 @@ impl Policy {
         self.update(id, |query| {
             query.is_waiting_for_client = false;
             query.demand = 1;
+            // The time for which it was preempted does not count.
+            query.exclusive_since.take_if(|_| !query.claim.is_stalled);
             query.phase = match (query.phase, query.origin) {
                 (Phase::Entered, Origin::Client) => Phase::Limited,
                 _ => Phase::Queued,
             };
         });
-        if self.phase(id) == Phase::Limited {
+        if self.queries[&id].phase == Phase::Limited {
             self.limited.insert(id);
             self.admit_limited();
         }
@@ -234,14 +259,14 @@ impl Policy {
                 (query.phase, query.demand) = (Phase::Begun, 0);
             }
         });
-        self.phase(id) == Phase::Begun
+        self.queries[&id].phase == Phase::Begun
     }
 
     /// Says how many jobs a query is ready to start. Returns how many of them it starts now.
     pub fn start_jobs(&mut self, id: QueryId, ready: usize) -> usize {
-        if ready > 0 {
+        if ready > 0 && self.queries[&id].demand == 0 {
             // The slot that it has kept without jobs goes to whoever is next.
-            self.update(id, |query| query.is_waiting_for_client = query.demand == 0);
+            self.release_slots(id, usize::MAX);
         }
         self.update(id, |query| {
             (query.demand, query.is_waiting_for_client) = (ready, false)
@@ -258,28 +283,18 @@ impl Policy {
 
     pub fn end_job(&mut self, id: QueryId, work: Duration) {
         self.add_work(id, work);
-        let mut demand = 0;
-        self.update(id, |query| {
-            query.running_jobs -= 1;
-            demand = query.demand;
-        });
-        if demand > 0 {
-            self.release_slot(id);
+        assert!(self.queries[&id].running_jobs > 0, "a job ends only once");
+        self.update(id, |query| query.running_jobs -= 1);
+        if self.queries[&id].demand > 0 {
+            self.release_slots(id, 1);
         }
         self.dispatch();
     }
 
     pub fn add_work(&mut self, id: QueryId, work: Duration) {
         self.update(id, |query| query.work += work);
-        for name in self
-            .queries
-            .get(&id)
-            .into_iter()
-            .flat_map(|query| &query.tenants)
-        {
-            if let Some(tenant) = self.tenants.get_mut(name) {
-                tenant.work += work;
-            }
+        for name in &self.queries[&id].tenants {
+            known(&mut self.tenants, name).work += work;
         }
     }
 
@@ -288,6 +303,7 @@ impl Policy {
         self.update(id, |query| {
             (query.demand, query.is_waiting_for_client) = (0, true)
         });
+        self.wake_next_chunks();
         self.dispatch();
     }
 
@@ -296,9 +312,7 @@ impl Policy {
             (query.phase, query.running_jobs) = (Phase::Entered, 0)
         });
         self.drop_claim(id);
-        let Some(query) = self.queries.remove(&id) else {
-            return;
-        };
+        let query = self.queries.remove(&id).expect("a query leaves only once");
         query.count(&mut self.tenants, -1);
         for name in &query.tenants {
             match self.tenants.get_mut(name) {
@@ -307,8 +321,29 @@ impl Policy {
             }
         }
         self.limited.remove(&id);
+        self.is_out_of_memory &= !self.queries.is_empty();
         self.admit_limited();
         self.dispatch();
+        if cfg!(debug_assertions) {
+            self.assert_invariants();
+        }
+    }
+
+    /// Checks what holds between any two calls. It takes time for each query.
+    fn assert_invariants(&self) {
+        let mut held = [0; 2];
+        for query in self.queries.values() {
+            held[query.source as usize] += query.slots.len();
+            assert!(query.running_jobs <= query.slots.len(), "a job has a slot");
+            let holds_results = query.phase == Phase::Begun;
+            assert!(!(holds_results && query.claim.is_denied), "denial preempts");
+        }
+        assert_eq!(held, self.used_slots, "each used slot belongs to a query");
+        for source in DataSource::ALL {
+            let in_lanes = self.tenants.values().map(|tenant| tenant.slots(source));
+            assert_eq!(in_lanes.sum::<usize>(), held[source as usize]);
+            assert!(self.next_grant(source).is_none(), "no slot is withheld");
+        }
     }
 
     pub fn set_limits(&mut self, limits: &[TenantLimit]) {
@@ -325,31 +360,17 @@ impl Policy {
 
     fn admit_limited(&mut self) {
         for id in Vec::from_iter(self.limited.iter().copied()) {
-            let mut tenants = self.queries[&id]
-                .tenants
-                .iter()
-                .map(|name| &self.tenants[name]);
-            if tenants
-                .all(|tenant| tenant.max_concurrent == 0 || tenant.admitted < tenant.max_concurrent)
-            {
+            let is_full = |one: &Tenant| (1..=one.admitted as usize).contains(&one.max_concurrent);
+            let tenants = &self.queries[&id].tenants;
+            if !tenants.iter().any(|name| is_full(&self.tenants[name])) {
                 self.limited.remove(&id);
                 self.update(id, |query| query.phase = Phase::Queued);
             }
         }
     }
 
-    fn phase(&self, id: QueryId) -> Phase {
-        self.queries
-            .get(&id)
-            .map_or(Phase::Entered, |query| query.phase)
-    }
-
     pub fn is_preempted(&self, id: QueryId) -> bool {
-        self.phase(id) == Phase::Preempted
-    }
-
-    pub fn had_company(&self, id: QueryId) -> bool {
-        self.queries.get(&id).is_some_and(|query| query.had_company)
+        self.queries[&id].phase == Phase::Preempted
     }
 
     pub fn tenant_work(&self, tenant: &str) -> Duration {
@@ -359,12 +380,12 @@ impl Policy {
     }
 
     pub fn state(&self, id: QueryId) -> QueryState {
-        match self.queries.get(&id) {
-            Some(query) if query.claim.is_denied => QueryState::WaitingForMemory,
-            Some(query) if query.is_waiting_for_client => QueryState::WaitingForClient,
-            Some(query) if query.phase == Phase::Entered => QueryState::WaitingForEqualQuery,
-            Some(query) if query.phase == Phase::Limited => QueryState::Limited,
-            Some(query) if query.slots.is_empty() && query.demand > 0 => QueryState::Queued,
+        match &self.queries[&id] {
+            query if query.claim.is_denied => QueryState::WaitingForMemory,
+            query if query.is_waiting_for_client => QueryState::WaitingForClient,
+            query if query.phase == Phase::Entered => QueryState::WaitingForEqualQuery,
+            query if query.phase == Phase::Limited => QueryState::Limited,
+            query if query.slots.is_empty() && query.demand > 0 => QueryState::Queued,
             _ => QueryState::Running,
         }
     }

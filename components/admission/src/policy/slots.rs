@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Origin, Phase, Policy, Query, QueryId, Tenant};
+use super::{DataSource, Origin, Phase, Policy, Query, QueryId, Tenant, known};
 
 /// The work that a new query may do ahead of older ones.
 const ALLOWANCE: Duration = Duration::from_millis(50);
@@ -54,11 +54,17 @@ pub(super) struct LaneQueue {
 
 impl Tenant {
     pub(super) fn has_demand(&self) -> bool {
-        self.lanes.iter().any(|lane| !lane.waiting.is_empty())
+        self.lanes
+            .iter()
+            .flatten()
+            .any(|lane| !lane.waiting.is_empty())
     }
 
-    fn slots(&self) -> usize {
-        self.lanes.iter().map(|lane| lane.slots).sum()
+    pub(super) fn slots(&self, source: DataSource) -> usize {
+        self.lanes[source as usize]
+            .iter()
+            .map(|lane| lane.slots)
+            .sum()
     }
 }
 
@@ -89,42 +95,32 @@ impl Query {
 impl Policy {
     /// Changes a query, takes the slots that it no longer needs, and queues it for those that it lacks.
     pub(super) fn update(&mut self, id: QueryId, change: impl FnOnce(&mut Query)) {
-        if let Some(query) = self.queries.get_mut(&id) {
-            query.count(&mut self.tenants, -1);
-            change(query);
-            self.requeue(id, usize::MAX);
-        }
+        let query = known(&mut self.queries, &id);
+        query.count(&mut self.tenants, -1);
+        change(query);
+        self.requeue(id, usize::MAX);
     }
 
-    pub(super) fn release_slot(&mut self, id: QueryId) {
-        if let Some(query) = self.queries.get(&id) {
-            query.count(&mut self.tenants, -1);
-            self.requeue(
-                id,
-                query.slots.len().saturating_sub(1).max(query.running_jobs),
-            );
-        }
+    /// Takes up to so many of the slots that no running job uses.
+    pub(super) fn release_slots(&mut self, id: QueryId, count: usize) {
+        let query = &self.queries[&id];
+        query.count(&mut self.tenants, -1);
+        let kept = query.slots.len().saturating_sub(count);
+        self.requeue(id, kept.max(query.running_jobs));
     }
 
     fn requeue(&mut self, id: QueryId, max_slots: usize) {
-        let (Some(query), tenants) = (self.queries.get_mut(&id), &mut self.tenants) else {
-            return;
-        };
+        let (query, tenants) = (known(&mut self.queries, &id), &mut self.tenants);
+        let source = query.source as usize;
         let (wanted, kept) = query.wanted_slots();
         let surplus = query.slots.len().saturating_sub(kept.min(max_slots));
         for (name, lane) in query.slots.drain(..surplus) {
-            self.used_slots -= 1;
-            if let Some(tenant) = tenants.get_mut(&name) {
-                tenant.lanes[lane as usize].slots -= 1;
-            }
+            self.used_slots[source] -= 1;
+            known(tenants, &name).lanes[source][lane as usize].slots -= 1;
         }
         query.count(tenants, 1);
-        if let Some(tenant) = query
-            .queued_under
-            .take()
-            .and_then(|name| tenants.get_mut(&name))
-        {
-            for lane in &mut tenant.lanes {
+        if let Some(name) = query.queued_under.take() {
+            for lane in &mut known(tenants, &name).lanes[source] {
                 lane.waiting.remove(&id);
             }
         }
@@ -132,51 +128,41 @@ impl Policy {
             return;
         }
         // A query over several tenants waits for the turn of the busiest.
-        query.queued_under = query
-            .tenants
-            .iter()
-            .max_by_key(|name| tenants[*name].work)
-            .cloned();
-        if let Some(tenant) = query
-            .queued_under
-            .as_ref()
-            .and_then(|name| tenants.get_mut(name))
-        {
+        let busiest = query.tenants.iter().max_by_key(|name| tenants[*name].work);
+        query.queued_under = busiest.cloned();
+        if let Some(name) = busiest {
             let lane = query.lane(self.capacity.min_slots);
-            tenant.lanes[lane as usize].waiting.insert(id);
-            if lane == Lane::Short
-                && query.work + SLOT_WORK * (query.slots.len() as u32) < ALLOWANCE
-            {
-                tenant.lanes[Lane::Allowance as usize].waiting.insert(id);
+            let lanes = &mut known(tenants, name).lanes[source];
+            lanes[lane as usize].waiting.insert(id);
+            let work = query.work + SLOT_WORK * query.slots.len() as u32;
+            if lane == Lane::Short && work < ALLOWANCE {
+                lanes[Lane::Allowance as usize].waiting.insert(id);
             }
         }
     }
 
     /// Hands out slots for as long as a query can have one.
     pub(super) fn dispatch(&mut self) {
-        while let Some((name, lane, id)) = self.next_grant() {
-            self.used_slots += 1;
-            if let Some(tenant) = self.tenants.get_mut(&name) {
-                tenant.lanes[lane as usize].slots += 1;
+        for source in DataSource::ALL {
+            while let Some((name, lane, id)) = self.next_grant(source) {
+                self.used_slots[source as usize] += 1;
+                known(&mut self.tenants, &name).lanes[source as usize][lane as usize].slots += 1;
+                self.update(id, |query| query.slots.push((name, lane)));
+                self.notified.push(id);
             }
-            self.update(id, |query| query.slots.push((name, lane)));
-            self.notified.push(id);
         }
     }
 
-    fn next_grant(&self) -> Option<(Arc<str>, Lane, QueryId)> {
-        let (used, is_tight) = (self.used_slots, self.claims.is_tight);
-        let width = if is_tight {
-            self.capacity.min_slots
-        } else {
-            self.width
-        };
+    pub(super) fn next_grant(&self, source: DataSource) -> Option<(Arc<str>, Lane, QueryId)> {
+        let (used, is_tight) = (self.used_slots[source as usize], self.claims.is_tight);
+        let min_slots = self.capacity.min_slots;
+        let width = if is_tight { min_slots } else { self.width };
         let has_reserve = used < 2 * width + LANES;
         let candidates = self.tenants.iter().filter_map(|(name, tenant)| {
-            let slots = tenant.slots();
+            let slots = tenant.slots(source);
             let has_room = used < width || (has_reserve && slots < width / self.tenants.len());
             let lanes = SHARES.into_iter().filter_map(|(lane, share)| {
-                let queue = &tenant.lanes[lane as usize];
+                let queue = &tenant.lanes[source as usize][lane as usize];
                 let id = match lane {
                     Lane::Allowance => queue.waiting.last().filter(|_| !is_tight),
                     _ => queue.waiting.first(),
@@ -186,11 +172,8 @@ impl Policy {
                     0 => has_reserve || lane == Lane::Peer,
                     _ => has_room && (!is_tight || lane == Lane::Exclusive),
                 };
-                Some((
-                    (queue.slots + 1) * 6 / share,
-                    lane,
-                    *id.filter(|_| may_start)?,
-                ))
+                let fill = (queue.slots + 1) * 6 / share;
+                Some((fill, lane, *id.filter(|_| may_start)?))
             });
             let (_, lane, id) = lanes.min_by_key(|(fill, ..)| *fill)?;
             Some((tenant.work + SLOT_WORK * slots as u32, name, lane, id))
@@ -206,15 +189,16 @@ impl Policy {
 
     /// Whether the jobs of several queries compete for the CPUs.
     pub fn is_contended(&self) -> bool {
-        self.queries.len() > 1 && self.used_slots >= self.capacity.min_slots
+        self.queries.len() > 1 && self.used_slots.iter().sum::<usize>() >= self.capacity.min_slots
     }
 
     /// Adjusts the number of slots to the share of their time for which the shards have lately been busy.
     pub fn adapt(&mut self, utilization: f64) {
-        let Self {
-            width, capacity, ..
-        } = *self;
-        if utilization < LOW_UTILIZATION && self.used_slots >= width {
+        let (width, capacity) = (self.width, self.capacity);
+        // More jobs would only wait for memory.
+        let lacks_memory = self.chunks.iter().any(|queue| !queue.waiting.is_empty());
+        let utilization = if lacks_memory { 1.0 } else { utilization };
+        if utilization < LOW_UTILIZATION && self.used_slots.iter().any(|used| *used >= width) {
             self.width += (width as f64 * (1.0 - utilization / LOW_UTILIZATION)).ceil() as usize;
         } else if utilization > HIGH_UTILIZATION && self.queries.len() > 1 {
             self.width -= width.div_ceil(8);

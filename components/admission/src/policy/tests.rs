@@ -17,6 +17,9 @@ struct Spec {
     /// Separated by `|`. The tenant `limited` may run two queries at once.
     tenants: &'static str,
     origin: Origin,
+    source: DataSource,
+    /// Its jobs get no response from the bucket, and time out after `job_millis`.
+    is_stuck: bool,
     arrival: u64,
     jobs: usize,
     job_millis: u64,
@@ -35,6 +38,7 @@ struct Run {
     job_ends: Vec<u64>,
     ended: Option<u64>,
     restarts: usize,
+    has_failed: bool,
 }
 
 fn spec(tenants: &'static str, arrival: u64, jobs: usize, job_millis: u64) -> Spec {
@@ -56,15 +60,28 @@ fn limits(tenants: &str) -> Vec<TenantLimit> {
 }
 
 /// Does what a query does when it is woken.
-fn step(policy: &mut Policy, spec: &Spec, run: &mut Run, now: u64) {
+fn step(policy: &mut Policy, spec: &Spec, run: &mut Run, now: u64, failed: &mut Vec<QueryId>) {
     let id = *run.id.get_or_insert_with(|| {
         let id = policy
-            .enter(spec.origin, &limits(spec.tenants), usize::MAX)
+            .enter(spec.origin, spec.source, &limits(spec.tenants), usize::MAX)
             .unwrap();
         policy.ask_to_begin(id);
         id
     });
-    for _ in run.job_ends.extract_if(.., |end| *end <= now) {
+    if spec.is_stuck && run.job_ends.contains(&now) {
+        let behind =
+            policy.queued_behind_failure(id, Duration::from_millis(now - spec.job_millis / 2));
+        policy.notified.extend(&behind);
+        failed.extend(behind);
+        failed.push(id);
+    }
+    for _ in run
+        .job_ends
+        .extract_if(.., |end| *end <= now && !spec.is_stuck)
+    {
+        if spec.source == DataSource::Blocks {
+            policy.block_job_succeeded(id, Duration::from_millis(now));
+        }
         run.done += 1;
         policy.end_job(id, Duration::from_millis(spec.job_millis));
         policy.claim(id, run.done as u64 * spec.job_bytes);
@@ -79,11 +96,12 @@ fn step(policy: &mut Policy, spec: &Spec, run: &mut Run, now: u64) {
         (run.has_begun, run.done, run.restarts) = (false, 0, run.restarts + 1);
         policy.ask_to_begin(id);
     }
-    if run.done == spec.jobs || spec.leaves_at == Some(now) {
+    if run.done == spec.jobs || spec.leaves_at == Some(now) || failed.contains(&id) {
         policy.leave(id);
         *run = Run {
             ended: Some(now),
             restarts: run.restarts,
+            has_failed: failed.contains(&id),
             ..Run::default()
         };
         return;
@@ -99,6 +117,7 @@ fn step(policy: &mut Policy, spec: &Spec, run: &mut Run, now: u64) {
 fn simulate(specs: &[Spec]) -> Vec<Run> {
     let (mut policy, mut now) = (Policy::new(CAPACITY, 0), 0);
     let mut runs = Vec::from_iter(specs.iter().map(|_| Run::default()));
+    let mut failed = Vec::new();
     let next_event = |(spec, run): (&Spec, &Run)| match run.id {
         None => run.ended.is_none().then_some(spec.arrival),
         Some(_) => run.job_ends.iter().copied().chain(spec.leaves_at).min(),
@@ -106,6 +125,7 @@ fn simulate(specs: &[Spec]) -> Vec<Run> {
     while runs.iter().any(|run| run.ended.is_none()) {
         let notified = std::mem::take(&mut policy.notified);
         if notified.is_empty() {
+            policy.assert_invariants();
             check_bounds(specs, &runs);
             now = specs
                 .iter()
@@ -119,7 +139,7 @@ fn simulate(specs: &[Spec]) -> Vec<Run> {
             if next_event((spec, run)) == Some(now)
                 || run.id.is_some_and(|id| notified.contains(&id))
             {
-                step(&mut policy, spec, run, now);
+                step(&mut policy, spec, run, now, &mut failed);
             }
         }
     }
@@ -130,7 +150,7 @@ fn simulate(specs: &[Spec]) -> Vec<Run> {
             policy.tenants.len(),
             policy.claims.is_tight
         ),
-        (0, 0, 0, false)
+        ([0, 0], 0, 0, false)
     );
     runs
 }
@@ -146,14 +166,15 @@ fn check_bounds(specs: &[Spec], runs: &[Run]) {
     let allowed = held
         .iter()
         .fold(CAPACITY.result_bytes, |most, one| most.max(*one))
-        + CAPACITY.result_bytes / 3;
+        + CAPACITY.result_bytes / 3
+        + CAPACITY.result_bytes / 32;
     assert!(held.iter().sum::<u64>() <= allowed, "BOUND: {held:?}");
-    assert!(
-        of_clients()
-            .map(|(_, run)| run.job_ends.len())
-            .sum::<usize>()
-            <= 2 * CAPACITY.max_slots + LANES
-    );
+    for source in DataSource::ALL {
+        let own = of_clients().filter(|(spec, _)| spec.source == source);
+        assert!(
+            own.map(|(_, run)| run.job_ends.len()).sum::<usize>() <= 2 * CAPACITY.max_slots + LANES
+        );
+    }
     assert!(
         of_clients()
             .filter(|(spec, run)| run.has_begun && spec.tenants.contains("limited"))
@@ -191,6 +212,7 @@ fn every_query_of_a_crowd_ends_within_the_bounds() -> vivace_testkit::Result {
             );
             let common = Spec {
                 needs_all_memory: pick(20) == 0,
+                source: DataSource::ALL[pick(3) / 2],
                 leaves_at: (pick(8) == 0).then(|| arrival + sim.below(2000)),
                 ..common
             };
@@ -211,6 +233,49 @@ fn every_query_of_a_crowd_ends_within_the_bounds() -> vivace_testkit::Result {
         assert!(waited <= 210, "FAIR: {waited} ms");
         Ok(())
     })
+}
+
+#[test]
+fn a_stuck_bucket_fails_a_crowd_at_once_and_delays_no_query_of_live_data() -> vivace_testkit::Result
+{
+    const TIMEOUT: u64 = 30_000;
+    for_each_seed(seeds(40), |seed| {
+        let sim = Sim::new(seed);
+        let mut specs = Vec::from_iter((0..60).map(|_| {
+            let arrival = sim.below(1000);
+            Spec {
+                is_stuck: true,
+                leaves_at: (sim.below(4) == 0).then(|| arrival + sim.below(2000)),
+                ..spec("a", arrival, 1 + sim.below(20) as usize, TIMEOUT)
+            }
+        }));
+        for _ in 0..20 {
+            specs.push(Spec {
+                source: DataSource::LiveData,
+                ..spec("a", sim.below(TIMEOUT), 3, 2)
+            });
+            specs.push(spec("healthy", sim.below(TIMEOUT), 3, 2));
+        }
+        for (spec, run) in specs.iter().zip(simulate(&specs)) {
+            let bound = if spec.is_stuck { TIMEOUT + 3000 } else { 20 };
+            assert!(run.ended.unwrap() - spec.arrival <= bound, "{spec:?}");
+            assert!(spec.is_stuck || !run.has_failed, "{spec:?}");
+        }
+        Ok(())
+    })
+}
+
+#[test]
+fn one_stuck_job_fails_no_other_query() {
+    let mut specs = vec![Spec {
+        is_stuck: true,
+        ..spec("a", 0, 1, 3000)
+    }];
+    specs.extend(vec![spec("a", 1, 10, 100); 50]);
+    assert_eq!(
+        simulate(&specs).iter().filter(|run| run.has_failed).count(),
+        1
+    );
 }
 
 #[test]
@@ -258,7 +323,9 @@ fn large_results_take_turns_between_tenants() {
 fn a_stalled_client_holds_neither_slots_nor_memory() {
     let mut policy = Policy::new(CAPACITY, 0);
     let [stalled, other] = [(); 2].map(|()| {
-        let id = policy.enter(Origin::Client, &limits("a"), 9).unwrap();
+        let id = policy
+            .enter(Origin::Client, DataSource::Blocks, &limits("a"), 9)
+            .unwrap();
         policy.ask_to_begin(id);
         assert!(policy.try_begin(id));
         policy.claim(id, CAPACITY.result_bytes);
@@ -268,7 +335,7 @@ fn a_stalled_client_holds_neither_slots_nor_memory() {
     policy.wait_for_client(stalled);
     assert_eq!(
         (policy.used_slots, policy.state(other)),
-        (0, QueryState::WaitingForMemory)
+        ([0, 0], QueryState::WaitingForMemory)
     );
     policy.set_stalled(stalled);
     assert!(policy.is_preempted(stalled) && policy.try_begin(other));
@@ -284,12 +351,14 @@ fn slots_follow_the_utilization() {
         0,
     );
     for _ in 0..100 {
-        let id = policy.enter(Origin::Peer, &limits("a"), 9).unwrap();
+        let id = policy
+            .enter(Origin::Peer, DataSource::Blocks, &limits("a"), 9)
+            .unwrap();
         policy.ask_to_begin(id);
     }
     (0..5).for_each(|_| policy.adapt(0.05));
-    assert_eq!(policy.used_slots, 64);
+    assert_eq!(policy.used_slots, [64, 0]);
     (0..30).for_each(|_| policy.adapt(1.0));
     (0..70).for_each(|id| policy.leave(id));
-    assert_eq!(policy.used_slots, 4);
+    assert_eq!(policy.used_slots, [4, 0]);
 }

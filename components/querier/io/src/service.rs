@@ -7,12 +7,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, try_join_all};
-use vivace_admission::{Origin as JobOrigin, Ticket};
+use vivace_admission::{DataSource, Origin as JobOrigin, Ticket};
 use vivace_messages::peer_error::peer_status;
 use vivace_messages::{
     FragmentSink, LiveRun, LiveStoreError, METRICS_ROUTE, Message, Origin, SEARCH_ROUTE,
     Shortfalls, TraceSourceError, ask_error, block_error, http_status, lagged_requests,
-    lookup_error, offload_if_large,
+    lookup_error, offload_if_large, reserve_for_encoding,
 };
 use vivace_model::{SpanBatch, SpanBatchBuilder, TraceId};
 use vivace_protocol::internal::limits::{LISTED_PAGE_TRACES, MESSAGE_BYTES};
@@ -22,7 +22,8 @@ use vivace_protocol::internal::{
 };
 use vivace_protocol::trace::Fragment;
 use vivace_querier::{
-    Error, FoundMemory, JobAnswer, Querier, QueryOperation, RequestMetrics, RequestTimer, runs,
+    Error, FoundMemory, JobAnswer, Querier, QueryOperation, RequestMetrics, RequestTimer,
+    data_source, runs,
 };
 use vivace_redaction::Redactions;
 use vivace_shards::grpc::{Code, Status};
@@ -197,7 +198,7 @@ impl Inner {
                     source: source.clone(),
                     reply,
                 };
-                self.run(job, &message, timer).await?
+                self.run(job, data_source(&source), &message, timer).await?
             }
             Request::RunLive { job, live } => self.run_live(job, live, None, timer).await?,
             Request::RunLiveTraces { job, live, traces } => {
@@ -282,7 +283,7 @@ impl Inner {
             traces: traces.clone(),
             reply,
         };
-        self.run(job, &message, timer).await
+        self.run(job, DataSource::LiveData, &message, timer).await
     }
 
     async fn list(
@@ -329,6 +330,7 @@ impl Inner {
     async fn run(
         &self,
         job: Arc<QueryJob>,
+        data: DataSource,
         message: &JobMessage<'_>,
         timer: &RequestTimer<'_>,
     ) -> Result<Bytes, TraceSourceError> {
@@ -347,6 +349,7 @@ impl Inner {
             ticket.add_cpu_time(answer.partial.cost.cpu_time);
             timer.has_read(tenant, answer.partial.cost.reads);
             let (build, bytes) = (Arc::clone(&self.build), answer.partial.memory_bytes());
+            let _copies = reserve_for_encoding(&answer.partial)?;
             let encode = move || {
                 let JobAnswer {
                     partial,
@@ -357,7 +360,13 @@ impl Inner {
             Ok(offload_if_large(bytes, encode).await??)
         };
         scheduler
-            .run_job((JobOrigin::Peer, tenant), run, TraceSourceError::is_busy)
+            .run_job(
+                JobOrigin::Peer,
+                data,
+                tenant,
+                run,
+                TraceSourceError::is_busy,
+            )
             .await
     }
 

@@ -5,10 +5,11 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use vivace_admission::DataSource;
 use vivace_boxed::boxed;
 use vivace_columns::Chunk;
 use vivace_messages::LiveRun;
-use vivace_protocol::internal::{Cost, LiveTraces, QueryJob, Source};
+use vivace_protocol::internal::{Cost, JobOutput, LiveTraces, QueryJob, Source};
 use vivace_shards::mailbox::Reply;
 use vivace_shards::{Class, breathe, spawn};
 
@@ -47,16 +48,30 @@ impl Querier {
         runs: &[LiveRun],
         traces: Option<&LiveTraces>,
     ) -> Result<JobAnswer, Error> {
-        let once = async || {
+        let work = async {
             // A sweep counts as an open chunk, so that sweeps which do not fit together run one after the other.
             let _room = match traces {
-                Some(LiveTraces::EndingIn(_)) => Some(self.gate().enter(0).await),
+                Some(LiveTraces::EndingIn(_)) => {
+                    Some(self.gate().enter(DataSource::LiveData, 0).await)
+                }
                 _ => None,
             };
-            self.run_once(job, Source::Live(Vec::new()), (runs, traces))
-                .await
+            let run = self.run_once(job, Source::Live(Vec::new()), (runs, traces));
+            let (mut answer, plan) = (run.await?, self.plan(job)?);
+            if let (JobOutput::Metrics(found), Some(metrics)) =
+                (&mut answer.partial.found, plan.metrics())
+            {
+                found.has_run &= !runs.is_empty();
+                // The records that were skipped may have spans in the range.
+                let may_skip = traces.is_some() || can_skip_records(plan.pruning.of(job));
+                if !found.has_run && may_skip && plan.mask.is_none() {
+                    let request = metrics.request();
+                    found.has_run = has_span_within(runs, request.start..=request.end).await?;
+                }
+            }
+            Ok(answer)
         };
-        self.measured(job, pin!(self.gate().with_room(once))).await
+        self.measured(job, DataSource::LiveData, pin!(work)).await
     }
 
     /// Shows a visitor the batches of runs, until it has enough. A search begins with the newest, which are in memory.
@@ -104,6 +119,26 @@ impl Querier {
     }
 }
 
+fn can_skip_records(lookups: &Lookups) -> bool {
+    lookups.summary.is_some() || lookups.trace_ids.is_some()
+}
+
+/// Whether any span starts in this range of Unix nanoseconds.
+async fn has_span_within(runs: &[LiveRun], range: RangeInclusive<u64>) -> Result<bool, Error> {
+    for live in runs.iter().rev() {
+        let (mut reader, times) = (RunReader::new(live), [range.clone(), range.clone()]);
+        let records = candidates(live, &mut reader, &Lookups::default(), Some(times)).await?;
+        for (_, batch) in reader.batches(&records).await? {
+            let view = batch.view();
+            if (0..view.span_count()).any(|row| range.contains(&view.span(row).start_unix_nano())) {
+                return Ok(true);
+            }
+        }
+        breathe().await;
+    }
+    Ok(false)
+}
+
 /// The positions of the records that may match, ascending. `times`: they must overlap both.
 pub(super) async fn candidates(
     live: &LiveRun,
@@ -111,7 +146,7 @@ pub(super) async fn candidates(
     lookups: &Lookups,
     times: Option<[RangeInclusive<u64>; 2]>,
 ) -> Result<Vec<usize>, Error> {
-    let can_skip = times.is_some() || lookups.summary.is_some() || lookups.trace_ids.is_some();
+    let can_skip = times.is_some() || can_skip_records(lookups);
     if !(can_skip && (live.run.may_keep_summary() || reader.known_summary().is_some())) {
         return Ok(live.records.clone().collect());
     }

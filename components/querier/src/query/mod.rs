@@ -27,7 +27,7 @@ pub use live::run_live_job;
 pub use plan::QueryPlan;
 pub(crate) use plans::Plans;
 pub(crate) use room::{Gate, lacks_room};
-pub use run::run_job;
+pub use run::{data_source, run_job};
 pub use split::gather::matching_spans;
 pub use split::ids::TraceIdReader;
 pub use split::overlap::Overlap;

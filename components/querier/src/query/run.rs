@@ -3,6 +3,7 @@
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 
+use vivace_admission::{DataSource, Origin, Ticket};
 use vivace_boxed::boxed;
 use vivace_engine::{MatchedFilters, Part};
 use vivace_messages::LiveRun;
@@ -15,6 +16,7 @@ use super::causes::Summarizing;
 use super::masked::{Masked, Shortcut, reads_own_values};
 use super::metrics::Counting;
 use super::plan::{Kind, QueryPlan};
+use super::room::lacks_room;
 use super::search::Search;
 use super::source::choice::BlockJob;
 use super::split::live_traces::LiveJoin;
@@ -27,6 +29,15 @@ use crate::lookup::Querier;
 
 /// Runs, and the traces of them that are evaluated whole.
 type LiveInput<'r> = (&'r [LiveRun], Option<&'r LiveTraces>);
+
+/// Returns whether a job on this source may wait for the bucket.
+pub fn data_source(source: &Source) -> DataSource {
+    match source {
+        Source::Live(_) => DataSource::LiveData,
+        Source::Traces { blocks, .. } if blocks.is_empty() => DataSource::LiveData,
+        _ => DataSource::Blocks,
+    }
+}
 
 /// Runs a job in a task of its own, which ends when the caller stops waiting.
 pub fn run_job(
@@ -48,18 +59,37 @@ impl Querier {
     /// Runs a job of a query: looks at its source, until it has enough. Dropping the future ends the work.
     #[boxed]
     pub async fn run(&self, job: &Arc<QueryJob>, source: Source) -> Result<JobAnswer, Error> {
-        let once = async || self.run_once(job, source.clone(), (&[], None)).await;
-        let answer = self.measured(job, pin!(self.gate().with_room(once))).await;
+        let data = data_source(&source);
+        let work = pin!(self.run_once(job, source, (&[], None)));
+        let answer = self.measured(job, data, work).await;
         self.count_cache_bytes();
         answer
+    }
+
+    /// [`Querier::run`] for a job that belongs to no scheduled query. It takes its turn, and is retried if it lacks memory.
+    #[boxed]
+    pub async fn run_maintenance(
+        &self,
+        job: &Arc<QueryJob>,
+        source: Source,
+    ) -> Result<JobAnswer, Error> {
+        let (scheduler, tenant) = (&self.gate().scheduler, &job.caller.tenant);
+        let (data, run) = (data_source(&source), async |_: &Ticket| {
+            self.run(job, source.clone()).await
+        });
+        scheduler
+            .run_job(Origin::Maintenance, data, tenant, run, lacks_room)
+            .await
     }
 
     /// Runs a job's work with its rank in the scheduler, and adds the CPU time to its cost.
     pub(super) async fn measured(
         &self,
         job: &QueryJob,
+        data: DataSource,
         work: Pin<&mut dyn Future<Output = Result<JobAnswer, Error>>>,
     ) -> Result<JobAnswer, Error> {
+        let work = self.gate().run(data, work);
         let (answer, time) = self.scheduler().measure_job(&job.caller.tenant, work).await;
         let mut answer = answer?;
         answer.partial.cost.cpu_time = time;
@@ -144,6 +174,9 @@ impl Querier {
             }
             Kind::Metrics(metrics) => {
                 let mut counting = Counting::new(metrics, apart, is_part && live.1.is_none());
+                if !live.0.is_empty() {
+                    counting.set_live();
+                }
                 self.look(
                     job,
                     (source, live, present),

@@ -12,6 +12,7 @@ use vivace_block::BlockMeta;
 use vivace_columns::{Chunk, Column};
 use vivace_protocol::internal::Cost;
 
+use super::view::overlaps;
 use super::walk::{VisitError, Visitor};
 use crate::Error;
 use crate::lookup::Querier;
@@ -21,6 +22,14 @@ pub(crate) fn has_inverted_times(meta: &BlockMeta) -> bool {
 }
 
 impl Querier {
+    /// Whether a query between these Unix seconds may read a block.
+    pub fn has_blocks_within(&self, tenant: &str, start: u64, end: u64) -> bool {
+        let is_read =
+            |meta: &Arc<BlockMeta>| has_inverted_times(meta) || overlaps(meta, start, end);
+        self.countable(tenant)
+            .is_ok_and(|blocks| blocks.live.iter().any(is_read))
+    }
+
     /// The meta with the earliest start and the latest end of the block's spans.
     pub(super) async fn with_span_times(
         &self,

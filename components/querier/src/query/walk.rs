@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use vivace_admission::DataSource;
 use vivace_block::BlockMeta;
 use vivace_block::keys::{self, BlockObject};
 use vivace_block_reader::{KeptPages, OpenBlock, Ranges, ReadError};
@@ -105,7 +106,8 @@ impl Querier {
     ) -> Result<(), Error> {
         for batch in batches {
             let mut chunk = BatchChunk::new(batch, vivace_shards::breathe);
-            let room = self.gate().enter(u64::from(chunk.shape().spans())).await;
+            let spans = u64::from(chunk.shape().spans());
+            let room = self.gate().enter(DataSource::LiveData, spans).await;
             cost.inspected_bytes += batch.as_bytes().len() as u64;
             cost.inspected_spans += u64::from(chunk.shape().spans());
             let flow = visitor.visit(&mut chunk).await;
@@ -296,7 +298,7 @@ impl Querier {
         let all = 0..open.row_groups().get(group).map_or(0, |group| group.rows);
         let page = spans_in(open, group, &all).min(PAGE_SPANS);
         let spans = spans_in(open, group, &range).max(page);
-        let room = self.gate().enter(spans).await;
+        let room = self.gate().enter(DataSource::Blocks, spans).await;
         rows.read_into(Some(Rc::clone(&room)));
         let memory = ChunkMemory {
             limit: CHUNK_BYTES,

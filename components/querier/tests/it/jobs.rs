@@ -6,13 +6,12 @@ use std::sync::Arc;
 
 use vivace_engine::{AnswerOptions, FoundTags};
 use vivace_model::TraceId;
-use vivace_protocol::internal::wire::{decode_job, decode_partial, encode_job, encode_partial};
 use vivace_protocol::internal::*;
 use vivace_querier::{Querier, QuerierCaches, TenantView};
 use vivace_query_metrics::MetricsRequest;
 use vivace_traceql::Field;
 
-use crate::support::{BoxError, Bucket, TENANT, simulate};
+use crate::support::{BoxError, Bucket, TENANT, run_remotely, simulate};
 
 /// Bytes of a job: blocks are cut into parts.
 const TARGET: u64 = 20_000;
@@ -27,14 +26,7 @@ async fn run(
     if !sent {
         return Ok(querier.run(job, source).await?.partial);
     }
-    let (job, source) = decode_job(&encode_job(job, &source)?)?;
-    let job = Arc::new(job);
-    let answer = querier.run(&job, source).await?;
-    let plan = querier.plan(&job)?;
-    Ok(decode_partial(
-        &encode_partial(&answer.partial)?,
-        plan.metrics(),
-    )?)
+    run_remotely(querier, job, source).await
 }
 
 /// The whole answer as text, made by all jobs of a query; and how many there were for traces apart.

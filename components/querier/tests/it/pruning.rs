@@ -22,7 +22,7 @@ use vivace_querier::{Querier, QuerierCaches, TenantView};
 use vivace_query_metrics::MetricsRequest;
 use vivace_traceql::Field;
 
-use crate::support::{BoxError, Sections, Store, TENANT, simulate};
+use crate::support::{BoxError, Sections, Store, TENANT, run_remotely, simulate};
 
 const SECOND: u64 = 1_000_000_000;
 const START: u64 = 1_790_000_000 * SECOND;
@@ -228,7 +228,7 @@ async fn ask(querier: &Querier, store: &Store, question: Question) -> Result<Out
     let (jobs, mut inspected_spans) = (units.len(), 0);
     let (mut found, mut apart) = (Vec::new(), BTreeMap::<TraceId, MatchedFilters>::new());
     for unit in units {
-        let partial = querier.run(&job, unit.source).await?.partial;
+        let partial = run_remotely(querier, &job, unit.source).await?;
         for part in partial.apart {
             let met = apart.entry(part.trace);
             met.and_modify(|met| *met = met.or(part.met))

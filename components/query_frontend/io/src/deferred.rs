@@ -1,6 +1,7 @@
 //! Queries that come before there is anything to ask.
 
 use std::cell::RefCell;
+use std::ops::RangeInclusive;
 use std::rc::Rc;
 
 use futures_util::FutureExt as _;
@@ -147,6 +148,11 @@ impl QuerySource for DeferredSources {
             sources.queries.summaries(caller, question, origin).await
         }
         .boxed_local()
+    }
+
+    fn has_blocks(&self, tenant: &str, range: &RangeInclusive<u64>) -> bool {
+        let sources = self.sources();
+        sources.is_ok_and(|sources| sources.queries.has_blocks(tenant, range))
     }
 
     fn has_unsampled(&self, tenant: &str) -> bool {

@@ -17,8 +17,6 @@ use vivace_truncation::TruncatedTraces;
 use crate::deferred::{DeferredSources, Sources};
 use crate::queries::{BlockReaders, ShardQueries, Workers};
 use crate::samplers::Samplers;
-use crate::timeout::JobTimeout;
-use crate::traces::Traces;
 
 /// What the queries of a shard need.
 pub struct FrontendDeps {
@@ -38,21 +36,10 @@ pub fn connect(sources: &DeferredSources, deps: FrontendDeps) -> ShardQueries {
     // In a cluster the queriers count their requests.
     let requests = matches!(deps.workers.blocks, BlockReaders::Shards(_))
         .then(|| RequestMetrics::new(&deps.limits.config().http_api_prefix));
-    let (querier, redactions) = (deps.querier.clone(), Arc::clone(&deps.redactions));
-    let truncated = Arc::clone(&deps.truncated);
-    let timeout = JobTimeout::of_lookups(deps.limits.config());
-    let queries = ShardQueries::new(deps, requests.clone());
+    let queries = ShardQueries::new(deps, requests);
     sources.set(Sources {
         queries: queries.clone(),
-        traces: Rc::new(Traces {
-            queries: queries.clone(),
-            querier,
-            redactions,
-            policy: queries.live_policy(),
-            requests,
-            truncated,
-            timeout,
-        }),
+        traces: Rc::new(queries.lookups()),
     });
     queries
 }

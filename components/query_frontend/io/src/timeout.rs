@@ -3,15 +3,20 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use vivace_admission::Scheduler;
+use vivace_admission::{DataSource, Scheduler};
 use vivace_config::Config;
+use vivace_protocol::internal::Source;
+use vivace_querier::data_source;
 use vivace_query_frontend::TraceSourceError;
 use vivace_shards::time::{Instant, timeout};
 
 /// However busy the process is, a job ends after so many times its timeout.
 const MAX_TIMEOUTS_IN_TURN: u32 = 10;
 
-#[derive(Clone, Copy, Debug, Default)]
+/// A job that takes more than this part of its timeout has probably waited.
+const SLOW_JOB_PART: u32 = 10;
+
+#[derive(Clone, Copy, Debug)]
 pub struct JobTimeout {
     key: &'static str,
     /// Zero: none.
@@ -40,36 +45,39 @@ impl JobTimeout {
         self,
         job: impl Future<Output = Result<T, TraceSourceError>>,
     ) -> Result<T, TraceSourceError> {
-        self.bound_from(&|| None, job).await
-    }
-
-    /// The same for a job that may be waiting behind others, here or in a querier: its time counts from when the last of those ended.
-    pub async fn bound_in_turn<T>(
-        self,
-        scheduler: &Scheduler,
-        job: impl Future<Output = Result<T, TraceSourceError>>,
-    ) -> Result<T, TraceSourceError> {
-        self.bound_from(&|| scheduler.last_contended_job(), job)
-            .await
-    }
-
-    async fn bound_from<T>(
-        self,
-        waited_until: &dyn Fn() -> Option<Instant>,
-        job: impl Future<Output = Result<T, TraceSourceError>>,
-    ) -> Result<T, TraceSourceError> {
         if self.bound.is_zero() {
             return job.await;
         }
+        timeout(self.bound, job).await.map_err(|_| self.error())?
+    }
+
+    /// The same for a job that may be waiting behind others, here or in a querier: its time counts from when the last of those ended.
+    /// Without a `source`, the job reads live data.
+    pub async fn bound_in_turn<T>(
+        self,
+        scheduler: &Scheduler,
+        source: Option<&Source>,
+        job: impl Future<Output = Result<T, TraceSourceError>>,
+    ) -> Result<T, TraceSourceError> {
+        // These jobs grow with the query, not up to `target_bytes_per_job`.
+        let is_unbounded = matches!(source, Some(Source::Traces { .. } | Source::Ids { .. }));
         let (mut job, began, mut left) = (pin!(job), Instant::now(), self.bound);
-        while !left.is_zero() && began.elapsed() / MAX_TIMEOUTS_IN_TURN < self.bound {
-            if let Ok(result) = timeout(left, job.as_mut()).await {
-                return result;
+        let output = loop {
+            if is_unbounded || self.bound.is_zero() {
+                break job.await?;
             }
-            left =
-                waited_until().map_or(Duration::ZERO, |at| self.bound.saturating_sub(at.elapsed()));
-        }
-        Err(self.error())
+            if let Ok(result) = timeout(left, job.as_mut()).await {
+                break result?;
+            }
+            let waited_until = scheduler.last_contended_job().unwrap_or(began);
+            left = self.bound.saturating_sub(waited_until.elapsed());
+            if left.is_zero() || began.elapsed() / MAX_TIMEOUTS_IN_TURN >= self.bound {
+                return Err(self.error());
+            }
+        };
+        let data = source.map_or(DataSource::LiveData, data_source);
+        scheduler.note_job_success(data, began.elapsed() > self.bound / SLOW_JOB_PART);
+        Ok(output)
     }
 
     fn error(self) -> TraceSourceError {

@@ -19,7 +19,6 @@ use vivace_query_frontend::{
 };
 use vivace_redaction::{Redactions, RunningRedaction};
 use vivace_shards::memory::{Charge, Kind, charge};
-use vivace_truncation::TruncatedTraces;
 
 use crate::cluster::PeerRequest;
 use crate::live::LiveSource;
@@ -32,7 +31,6 @@ pub struct Traces {
     /// Looks into blocks.
     pub querier: Querier,
     pub redactions: Arc<Redactions>,
-    pub truncated: Arc<TruncatedTraces>,
     pub policy: LivePolicy,
     /// Where this process is the querier too.
     pub requests: Option<RequestMetrics>,
@@ -314,7 +312,7 @@ impl TraceSource for Traces {
     }
 
     fn is_cut(&self, caller: &Caller, trace_id: TraceId) -> bool {
-        self.truncated.contains(&caller.tenant, trace_id)
+        self.queries.truncated().contains(&caller.tenant, trace_id)
     }
 }
 

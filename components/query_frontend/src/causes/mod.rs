@@ -112,6 +112,7 @@ impl Api {
                 op: Op::Metrics,
                 text: format!("{name} {}", traces.query).into(),
                 range: traces.window.clone(),
+                reads_beyond_range: true,
                 key: Some(question.response_key(name)),
             };
             let attempt = async |query: &Scheduled<'_>| {

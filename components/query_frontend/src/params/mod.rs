@@ -24,7 +24,7 @@ pub use metrics::{BadMetrics, MetricsCall, RawMetrics, plan_metrics};
 pub use moment::param as moment;
 pub use numbers::uint_param;
 pub use pruning::{Pruning, parse_pruning};
-pub use search::{Page, RawSearch, SearchPlan, duration_param, is_constant_false, plan_search};
+pub use search::{RawSearch, SearchPlan, duration_param, is_constant_false, plan_search};
 pub use strict::check_tag_filter;
 pub use tags::{Extent, RawTags, TagsPlan, What, plan_names, plan_values};
 pub use time::{Asked, Bounds};

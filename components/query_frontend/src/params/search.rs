@@ -48,6 +48,8 @@ pub struct SearchPlan {
 pub struct Page {
     /// The last trace of the page before.
     pub after: Option<SortPosition>,
+    /// The response names the next page. That of the hint `most_recent` does not.
+    pub has_cursor: bool,
 }
 
 impl RawSearch {
@@ -195,11 +197,13 @@ pub fn plan_search(
         true => Order::Newest,
         false => Order::Any,
     };
+    let order = asked.unwrap_or(hinted);
     Ok(SearchPlan {
         legacy,
         math: query.search_pipeline().is_none(),
         empty: is_constant_false(&query),
-        page: asked.map(|_| Page {
+        page: (order != Order::Any).then(|| Page {
+            has_cursor: asked.is_some(),
             after: raw.cursor.map(|cursor| cursor.after),
         }),
         spec: SearchSpec {
@@ -209,7 +213,7 @@ pub fn plan_search(
                 options: AnswerOptions {
                     spans_per_set,
                     limit,
-                    order: asked.unwrap_or(hinted),
+                    order,
                     from: raw.cursor.map(|cursor| cursor.from),
                 },
             },

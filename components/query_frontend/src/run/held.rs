@@ -25,11 +25,6 @@ struct Entry {
 }
 
 impl Entry {
-    fn start(&self) -> u64 {
-        let starts = self.parts.iter().map(|part| part.result.start_unix_nano);
-        starts.min().unwrap_or(0)
-    }
-
     fn memory_bytes(&self) -> usize {
         self.parts
             .iter()
@@ -42,10 +37,9 @@ impl Entry {
     }
 }
 
-/// The traces found so far. The answer is made of the first `limit` in their order: that of finding, or the newest first.
+/// The traces found so far. The answer is made of the first `limit` that were found.
 pub struct SearchResults {
     limit: usize,
-    newest_first: bool,
     found: u64,
     /// Trees, since a table stops the shard while it grows.
     traces: BTreeMap<TraceId, Entry>,
@@ -54,10 +48,9 @@ pub struct SearchResults {
 }
 
 impl SearchResults {
-    pub fn new(limit: u32, newest_first: bool) -> Self {
+    pub fn new(limit: u32) -> Self {
         Self {
             limit: usize::try_from(limit).unwrap_or(usize::MAX),
-            newest_first,
             found: 0,
             traces: BTreeMap::new(),
             ranked: BTreeSet::new(),
@@ -124,14 +117,14 @@ impl SearchResults {
 
     fn insert(&mut self, id: TraceId, entry: Entry) {
         self.bytes += entry.memory_bytes();
-        self.ranked.insert(self.rank(id, &entry));
+        self.ranked.insert((entry.number, id));
         self.traces.insert(id, entry);
     }
 
     fn remove(&mut self, id: &TraceId) -> Option<Entry> {
         let entry = self.traces.remove(id)?;
         self.bytes -= entry.memory_bytes();
-        self.ranked.remove(&self.rank(*id, &entry));
+        self.ranked.remove(&(entry.number, *id));
         Some(entry)
     }
 
@@ -144,37 +137,14 @@ impl SearchResults {
         self.bytes
     }
 
-    fn rank(&self, id: TraceId, entry: &Entry) -> (u64, TraceId) {
-        if self.newest_first {
-            (u64::MAX - entry.start(), id)
-        } else {
-            (entry.number, id)
-        }
-    }
-
     /// The traces of the answer as it stands.
     pub fn answer(&self) -> Vec<TraceId> {
-        self.certain(None)
+        let first = self.ranked.iter().take(self.limit);
+        first.map(|(_, id)| *id).collect()
     }
 
-    /// Of these, those that start later than `newest`, which no trace that is still to be found can take the place of.
-    pub fn certain(&self, newest: Option<u64>) -> Vec<TraceId> {
-        let is_certain =
-            |rank: u64| !self.newest_first || newest.is_none_or(|newest| u64::MAX - rank > newest);
-        let certain = self
-            .ranked
-            .iter()
-            .take(self.limit)
-            .take_while(|(rank, _)| is_certain(*rank));
-        certain.map(|(_, id)| *id).collect()
-    }
-
-    /// Whether jobs that are left, with spans that start at `newest` at the latest, can't change the answer.
-    pub fn is_enough(&self, newest: Option<u64>) -> bool {
-        let (Some(newest), true) = (newest, self.traces.len() >= self.limit) else {
-            return newest.is_none();
-        };
-        !self.newest_first || self.certain(Some(newest)).len() == self.limit
+    pub fn is_enough(&self) -> bool {
+        self.traces.len() >= self.limit
     }
 
     /// Returns the parts of these traces that are not complete, by tenant.
@@ -198,15 +168,8 @@ impl SearchResults {
         by_tenant
     }
 
-    /// Puts the completed parts of a tenant in the place of what was asked for; those that are missing don't match. Returns whether
-    /// each of them still matches, and starts when its part did.
-    pub fn put_complete(
-        &mut self,
-        tenant: usize,
-        asked: &[TraceId],
-        complete: Vec<TraceResult>,
-    ) -> bool {
-        let mut is_confirmed = true;
+    /// Puts the completed parts of a tenant in the place of what was asked for; those that are missing don't match.
+    pub fn put_complete(&mut self, tenant: usize, asked: &[TraceId], complete: Vec<TraceResult>) {
         let mut complete: HashMap<TraceId, TraceResult> = complete
             .into_iter()
             .map(|result| (result.trace_id, result))
@@ -219,22 +182,17 @@ impl SearchResults {
                 Some(result) => {
                     for part in &mut entry.parts {
                         if part.tenant == tenant {
-                            is_confirmed &= part.result.start_unix_nano == result.start_unix_nano;
                             part.result = result.clone();
                             part.complete = true;
                         }
                     }
                 }
-                None => {
-                    is_confirmed = false;
-                    entry.parts.retain(|part| part.tenant != tenant);
-                }
+                None => entry.parts.retain(|part| part.tenant != tenant),
             }
             if !entry.parts.is_empty() {
                 self.insert(*id, entry);
             }
         }
-        is_confirmed
     }
 
     /// Whether all parts of a trace are complete.

@@ -20,6 +20,7 @@ struct Whole {
     found_at: SortPosition,
     tenants: Vec<usize>,
     result: TraceResult,
+    is_streamed: bool,
 }
 
 /// The traces of a page, as far as they are known.
@@ -139,8 +140,11 @@ impl Page {
         self.order == Order::Newest && self.end().is_some_and(|end| end.nanos > newest)
     }
 
-    /// Takes parts that would be on the page, by tenant, with their places.
-    pub fn take_parts(&mut self) -> Vec<(usize, Vec<(SortPosition, TraceResult)>)> {
+    /// Takes parts that would be on the page, by tenant, with their places. Only those that start after `newest`.
+    pub fn take_parts(
+        &mut self,
+        newest: Option<u64>,
+    ) -> Vec<(usize, Vec<(SortPosition, TraceResult)>)> {
         let most = self.most_parts.min(COMPLETE_AT_ONCE);
         let mut by_tenant: BTreeMap<usize, Vec<(SortPosition, TraceResult)>> = BTreeMap::new();
         let mut taken = HashSet::new();
@@ -148,6 +152,7 @@ impl Page {
         while taken.len() < most
             && let Some(next) = self.parts.first_entry()
             && end.is_none_or(|end| next.key().0 <= end)
+            && Some(next.key().0.nanos) > newest
         {
             let ((place, tenant), part) = next.remove_entry();
             let is_new = !self.is_whole(tenant, part.trace_id);
@@ -159,6 +164,19 @@ impl Page {
             }
         }
         by_tenant.into_iter().collect()
+    }
+
+    /// Returns the traces that no other can displace, each once. [`Page::take_parts`] must have none left.
+    pub fn take_certain(&mut self, newest: Option<u64>) -> Vec<(usize, TraceResult)> {
+        let until = self.known_until;
+        let certain = self.whole.iter_mut().take_while(|(place, _)| {
+            Some(place.nanos) > newest && until.is_none_or(|until| **place < until)
+        });
+        let new = certain.filter_map(|(_, whole)| {
+            let is_new = !std::mem::replace(&mut whole.is_streamed, true);
+            is_new.then(|| (whole.tenants[0], whole.result.clone()))
+        });
+        new.collect()
     }
 
     /// A tenant's traces, evaluated whole. `found_at`: the places of the parts that they were found by.
@@ -180,6 +198,7 @@ impl Page {
             found_at,
             tenants: vec![tenant],
             result,
+            is_streamed: false,
         };
         let trace = new.result.trace_id;
         let known = self.places.remove(&trace);

@@ -9,7 +9,7 @@ use std::task::{Context, Poll, ready};
 use futures_util::future::{LocalBoxFuture, MaybeDone, maybe_done, poll_immediate};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
-use vivace_admission::{JobSlot, MemoryRetry, Ticket};
+use vivace_admission::{JobSlot, Retry, Ticket};
 use vivace_limits::Backoff;
 use vivace_protocol::internal::{Cost, Gaps};
 use vivace_shards::memory::{Charge, OverBudget};
@@ -24,6 +24,7 @@ use crate::limits::{
 };
 use crate::metrics::{QueueMetrics, QueuedJobs};
 use crate::partial::SharedGaps;
+use crate::schedule::report_if_stuck;
 use crate::source::TraceSourceError;
 use crate::stages::{NextStage, Stage};
 use crate::traced;
@@ -135,8 +136,6 @@ pub struct Runner<T> {
     ended: VecDeque<Done<T>>,
     /// When no job is left, the tenants' next stages follow in turn.
     later: VecDeque<Later<T>>,
-    /// See [`Runner::run_all_stages`].
-    runs_all_stages: bool,
     /// Without the gaps, which the jobs of each tenant note themselves.
     progress: Progress,
     gaps: Vec<SharedGaps>,
@@ -184,7 +183,6 @@ impl<T: 'static> Runner<T> {
             running_newest: Vec::new(),
             ended: VecDeque::new(),
             later,
-            runs_all_stages: false,
             progress,
             gaps: all_gaps,
             more_jobs: None,
@@ -210,18 +208,9 @@ impl<T: 'static> Runner<T> {
     /// No job that is left has spans that start later; None when none is left.
     pub fn newest_left(&self) -> Option<u64> {
         let waiting = self.waiting.last().map(|job| job.newest_left);
-        let later = self.later.iter().map(|later| match self.runs_all_stages {
-            true => u64::MAX,
-            false => later.newest,
-        });
+        let later = self.later.iter().map(|later| later.newest);
         let running = self.running_newest.iter().copied();
         running.chain(waiting).chain(later).max()
-    }
-
-    /// From now on, later stages count as if they could find the newest traces. For a caller that has had to discard results of an
-    /// earlier one: a job with a limit has left out others for them.
-    pub fn run_all_stages(&mut self) {
-        self.runs_all_stages = true;
     }
 
     /// What the next job found, with the number of its tenant, or None after the last one. Dropping the future loses nothing.
@@ -249,6 +238,16 @@ impl<T: 'static> Runner<T> {
             Poll::Pending
         })
         .await
+    }
+
+    /// [`Runner::during`] for work that is retried if it lacks memory, so that the whole query need not be.
+    pub async fn during_retries<R>(
+        &mut self,
+        work: impl AsyncFn() -> Result<R, TraceSourceError>,
+    ) -> Result<R, TraceSourceError> {
+        let ticket = self.ticket.clone();
+        let classify = |error: &TraceSourceError| error.is_busy().then_some(Retry::ForMemory);
+        self.during(ticket.retry(work, classify)).await
     }
 
     /// Resizes a charge for the query's results, whose other charges have `other_bytes`. It may wait for other queries to make room.
@@ -325,13 +324,8 @@ impl<T: 'static> Runner<T> {
         let ready = self.ready_jobs();
         let slots = self.ticket.start_jobs(ready);
         let since = self.queued_since.take().unwrap_or_else(Instant::now);
-        if slots.len() < ready {
-            self.queued_since = Some(if slots.is_empty() {
-                since
-            } else {
-                Instant::now()
-            });
-        }
+        let next_since = slots.first().map_or(since, |_| Instant::now());
+        self.queued_since = (slots.len() < ready).then_some(next_since);
         for slot in slots {
             if let Some(job) = self.waiting.pop() {
                 self.rules.metrics.waited(since.elapsed());
@@ -397,7 +391,10 @@ impl<T: 'static> Runner<T> {
                 Some(span) => span.scope(tried).await,
             };
             if let Ok((_, cost)) = &result {
-                slot.complete(cost.cpu_time, cost.inspected_bytes);
+                // A cached result takes no CPU time.
+                let has_read_blocks =
+                    cost.reads > 0 || (job.newest != u64::MAX && !cost.cpu_time.is_zero());
+                slot.complete(cost.cpu_time, cost.inspected_bytes, has_read_blocks);
             }
             Done {
                 tenant: job.tenant,
@@ -451,22 +448,17 @@ async fn tries<T>(
     ticket: &Ticket,
 ) -> Result<(T, Cost), TraceSourceError> {
     let mut backoff = Backoff::new(RETRY_AFTER, RETRY_AFTER_MAX);
-    let (mut retries, mut memory) = (0, MemoryRetry::default());
-    loop {
-        let result = start().await;
-        if result.as_ref().is_err_and(TraceSourceError::is_busy) && memory.wait(ticket).await {
-            continue;
-        }
-        match &result {
-            // Another try would look for the same blocks.
-            Err(TraceSourceError::Outdated(_)) => return result,
-            Err(error) if error.is_retryable() && retries < rules.retries => {}
-            _ => {
-                rules.metrics.retried(retries);
-                return result;
-            }
-        }
-        retries += 1;
-        sleep(backoff.next_delay()).await;
-    }
+    let (began, mut retries) = (Instant::now(), 0);
+    let classify = |error: &TraceSourceError| match error {
+        TraceSourceError::Busy(_) => Some(Retry::ForMemory),
+        // Another try would look for the same blocks.
+        TraceSourceError::Outdated(_) => None,
+        _ => (error.is_retryable() && retries < rules.retries).then(|| {
+            retries += 1;
+            Retry::After(backoff.next_delay())
+        }),
+    };
+    let result = ticket.retry(async || start().await, classify).await;
+    rules.metrics.retried(retries);
+    result.inspect_err(|error| report_if_stuck(ticket, error, began))
 }

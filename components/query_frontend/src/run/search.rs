@@ -1,10 +1,10 @@
-//! A search: jobs until there are enough traces, then the traces whole.
+//! A search without an order: jobs until there are enough traces, then the traces whole.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use vivace_engine::{Order, TraceResult};
+use vivace_engine::TraceResult;
 use vivace_model::TraceId;
 use vivace_protocol::internal::Caller;
 use vivace_shards::breathe;
@@ -42,8 +42,7 @@ impl SearchRun {
         spec: Rc<SearchSpec>,
         runner: Runner<Vec<TraceResult>>,
     ) -> Self {
-        let options = spec.question.options;
-        let held = SearchResults::new(options.limit, options.order == Order::Newest);
+        let held = SearchResults::new(spec.question.options.limit);
         Self {
             source,
             callers,
@@ -62,7 +61,7 @@ impl SearchRun {
     /// Runs until the answer is there (true) or the time has come.
     pub async fn advance(&mut self, until: Option<Instant>) -> Result<bool, QueryError> {
         loop {
-            while !self.held.is_enough(self.runner.newest_left()) {
+            while !self.held.is_enough() && self.runner.newest_left().is_some() {
                 if until.is_some_and(|until| until <= Instant::now()) {
                     return Ok(false);
                 }
@@ -102,12 +101,14 @@ impl SearchRun {
                 let Some(caller) = self.callers.get(tenant) else {
                     continue;
                 };
-                let spec = Rc::clone(&self.spec);
-                let whole = self.source.complete(caller, spec, found);
-                let whole = self.runner.during(whole).await?;
-                if !self.held.put_complete(tenant, &asked, whole) {
-                    self.runner.run_all_stages();
-                }
+                let (source, spec) = (&self.source, &self.spec);
+                let complete = async || {
+                    source
+                        .complete(caller, Rc::clone(spec), found.clone())
+                        .await
+                };
+                let whole = self.runner.during_retries(complete).await?;
+                self.held.put_complete(tenant, &asked, whole);
                 self.charge_held().await?;
             }
         }
@@ -138,10 +139,9 @@ impl SearchRun {
 
     /// Traces that will be in the answer and were not given out yet, or have changed since.
     pub async fn news(&mut self) -> Result<Vec<TenantTrace>, QueryError> {
-        self.complete(self.held.certain(self.runner.newest_left()))
-            .await?;
+        self.complete(self.held.answer()).await?;
         let mut ids = Vec::new();
-        for id in self.held.certain(self.runner.newest_left()) {
+        for id in self.held.answer() {
             let parts = self.held.parts(&id);
             // Others may have moved up meanwhile.
             if self.held.is_complete(&id) && self.given.insert(id, parts) != Some(parts) {

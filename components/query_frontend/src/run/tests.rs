@@ -32,7 +32,13 @@ async fn scheduled(
     );
     let once = async |ticket: &Ticket| query.take().unwrap()(ticket.clone()).await;
     scheduler
-        .run_job((Origin::Client, &"t".into()), once, |_| false)
+        .run_job(
+            Origin::Client,
+            Default::default(),
+            &"t".into(),
+            once,
+            |_| false,
+        )
         .await
 }
 
@@ -55,25 +61,17 @@ fn id(number: u128) -> TraceId {
 }
 
 #[test]
-fn the_first_or_the_newest_are_the_answer() {
+fn the_first_traces_are_the_answer() {
     Sim::new(1)
         .run(|| async {
             let found = [vec![trace(1, 5), trace(2, 9)], vec![trace(3, 20)]];
-            let held = async |newest_first| {
-                let mut held = SearchResults::new(2, newest_first);
-                for found in found.clone() {
-                    held.add(0, found).await;
-                }
-                held
-            };
-            assert_eq!(held(false).await.answer(), [id(2), id(1)]);
-            assert!(held(false).await.is_enough(Some(u64::MAX)));
-            assert_eq!(held(true).await.answer(), [id(3), id(2)]);
-            assert!(held(true).await.is_enough(Some(8)));
-            assert!(!held(true).await.is_enough(Some(9)));
-            assert!(held(true).await.is_enough(None));
-            assert_eq!(held(true).await.certain(Some(10)), [id(3)]);
-            assert!(!SearchResults::new(4, false).is_enough(Some(0)));
+            let mut held = SearchResults::new(2);
+            assert!(!held.is_enough());
+            for found in found {
+                held.add(0, found).await;
+            }
+            assert_eq!(held.answer(), [id(2), id(1)]);
+            assert!(held.is_enough());
             Ok(())
         })
         .unwrap();
@@ -83,14 +81,14 @@ fn the_first_or_the_newest_are_the_answer() {
 fn spare_traces_are_bounded() {
     Sim::new(1)
         .run(|| async {
-            let mut held = SearchResults::new(2, true);
+            let mut held = SearchResults::new(2);
             let many: Vec<_> = (1..5000)
                 .map(|number| trace(number, number as u64))
                 .collect();
             for part in many.chunks(100) {
                 held.add(0, part.to_vec()).await;
             }
-            assert_eq!(held.answer(), [id(4999), id(4998)]);
+            assert_eq!(held.answer(), [id(100), id(99)]);
             assert!(held.incomplete(&held.answer())[0].1.len() <= 2);
             Ok(())
         })
@@ -123,12 +121,12 @@ fn two_tenants_parts_of_a_trace_are_one() {
                 span_sets: vec![set("x", 2), set("y", 4), set("z", 1)],
                 ..trace(1, 7)
             };
-            let mut held = SearchResults::new(5, false);
+            let mut held = SearchResults::new(5);
             held.add(1, vec![other.clone()]).await;
             held.add(0, vec![one.clone()]).await;
             let (tenant, merged) = held.get(&id(1)).unwrap();
             // Whoever answers first.
-            let mut in_order = SearchResults::new(5, false);
+            let mut in_order = SearchResults::new(5);
             in_order.add(0, vec![one]).await;
             in_order.add(1, vec![other]).await;
             assert_eq!(in_order.get(&id(1)), Some((tenant, merged.clone())));
@@ -275,8 +273,8 @@ fn live_data_goes_first_and_blocks_follow_slowly() {
                 };
                 scheduled(async move |ticket| {
                     let mut runner = Runner::new(ticket, "t", vec![jobs], rules);
-                    let mut held = SearchResults::new(wanted, false);
-                    while !held.is_enough(runner.newest_left()) {
+                    let mut held = SearchResults::new(wanted);
+                    while !held.is_enough() {
                         let Some(found) = runner.next().await else {
                             break;
                         };

@@ -18,6 +18,7 @@ use vivace_shards::Class;
 use vivace_shards::grpc::{Call, Code, Sender, Server, Status};
 
 use crate::api::Api;
+use crate::equal_queries::DetachableHandler;
 use crate::error::QueryError;
 use crate::execute::TagsOf;
 use crate::params::{Asked, Extent, RawMetrics, RawSearch, RawTags};
@@ -74,7 +75,9 @@ fn method<M: Message + Default + 'static>(
                 format!("grpc: error unmarshalling request: {error}"),
             )
         })?;
-        stream(&api, &grant, query(message), &sender).await
+        let api = Rc::clone(&api);
+        let work = async move { stream(&api, &grant, query(message), &sender).await };
+        DetachableHandler::run(Box::pin(work)).await
     })
 }
 

@@ -3,6 +3,7 @@
 use std::cell::{Cell, RefCell};
 
 use bytes::Bytes;
+use futures_util::FutureExt as _;
 use prost::Message as _;
 use vivace_engine::FoundTags;
 use vivace_protocol::internal::{Caller, Gaps};
@@ -83,30 +84,39 @@ impl Api {
             RefCell::new(charge(0, Kind::Query)),
         );
         let told = Cell::new(0);
-        let attempt = async |query: &Scheduled<'_>| {
-            let mut run = self.search(query, &plan).await?;
-            // A trace that was sent twice has changed, so the last one counts.
-            let count = streamed.borrow().len();
-            run.resume((0..count).rev().map(|at| streamed.borrow()[at].clone()))
-                .await;
-            while !run.advance(next_time()).await? {
-                let (news, progress) = (run.news().await?, interim(run.progress()));
-                let completed = progress.shown().completed_jobs;
-                if news.is_empty() && completed <= told.get() {
-                    continue;
-                }
-                told.set(completed);
-                let traces = self.traces(callers, &news, plan.legacy).await;
-                let packets = self.search_packets(traces, &progress).await;
-                for trace in news {
-                    let bytes = memory.borrow().bytes() + trace.1.memory_bytes() as u64;
-                    memory.borrow_mut().resize(bytes);
-                    streamed.borrow_mut().push(trace);
-                    breathe().await;
-                }
-                run.during(query.wait_for_client(send(to, packets))).await?;
+        let send_news = async |query: &Scheduled<'_>, news: Vec<TenantTrace>, progress| {
+            let progress = interim(progress);
+            let completed = progress.shown().completed_jobs;
+            if news.is_empty() && completed <= told.get() {
+                return Ok(());
             }
-            let (page, progress) = run.finish().await?;
+            told.set(completed);
+            let traces = self.traces(callers, &news, plan.legacy).await;
+            let packets = self.search_packets(traces, &progress).await;
+            for trace in news {
+                let bytes = memory.borrow().bytes() + trace.1.memory_bytes() as u64;
+                memory.borrow_mut().resize(bytes);
+                streamed.borrow_mut().push(trace);
+                breathe().await;
+            }
+            query.wait_for_client(send(to, packets)).await
+        };
+        let attempt = async |query: &Scheduled<'_>| {
+            let sink = |news, progress| send_news(query, news, progress).boxed_local();
+            let (page, progress) = if plan.page.is_some() {
+                self.page(query, &plan, Some(&sink)).await?
+            } else {
+                let mut run = self.search(query, &plan).await?;
+                // A trace that was sent twice has changed, so the last one counts.
+                let count = streamed.borrow().len();
+                run.resume((0..count).rev().map(|at| streamed.borrow()[at].clone()))
+                    .await;
+                while !run.advance(next_time()).await? {
+                    let sent = sink(run.news().await?, run.progress());
+                    run.during(sent).await?;
+                }
+                run.finish().await?
+            };
             let traces = self.traces(callers, &page.traces, plan.legacy).await;
             discard(page.traces).await;
             Ok(Encoded::messages(
@@ -280,7 +290,10 @@ impl Api {
                 let packets = self
                     .series_packets(outcome, &progress, is_instant, Some(&mut sent))
                     .await;
-                run.during(query.wait_for_client(send(to, packets))).await?;
+                let delivery = run.during(query.wait_for_client(send(to, packets))).await;
+                if !query.has_followers.get() {
+                    delivery?;
+                }
             }
             sent.discard().await;
             let (outcome, charge, progress) = run.finish().await?;

@@ -8,7 +8,9 @@ use vivace_admission::QueryState;
 use vivace_protocol::tempopb::*;
 use vivace_query_frontend::QueryConfig;
 use vivace_shards::grpc::Code;
-use vivace_shards::time::sleep;
+use vivace_shards::rand::below;
+use vivace_shards::sim::{Ended, Sim};
+use vivace_shards::time::{sleep, timeout};
 use vivace_shards::{Class, Task, spawn};
 
 use crate::support::*;
@@ -114,6 +116,43 @@ fn equal_requests_share_a_run_that_began_after_they_arrived() {
         );
         assert_eq!(world.script.begun(), ["before", "after"]);
     });
+}
+
+#[test]
+fn equal_requests_take_no_longer_than_alone_whoever_leaves() -> vivace_testkit::Result {
+    vivace_testkit::for_each_seed(vivace_testkit::seeds(10), |seed| {
+        let ended = Sim::new(seed).run(|| async {
+            let world = World::with_slots(config(), 32);
+            world
+                .script
+                .set("a", vec![step("x", 8000, 1, vec![trace(1, 1)])]);
+            let clients = (0..24).map(|_| {
+                (
+                    below(6) * 2000 + below(200),
+                    [8400, below(7000)][below(2) as usize],
+                )
+            });
+            join_all(clients.map(async |(arrival, patience)| {
+                sleep(Duration::from_millis(arrival)).await;
+                let answer = timeout(
+                    Duration::from_millis(patience),
+                    world.get("a", "/api/search?q=%7B%7D"),
+                )
+                .await;
+                assert_eq!(
+                    answer.is_ok_and(|answer| answer.numbers() == [1]),
+                    patience > 8000
+                );
+            }))
+            .await;
+            sleep(Duration::from_millis(100)).await;
+            assert_eq!(states(&world), []);
+            assert!(world.script.begun().len() <= 12);
+            Ok(())
+        });
+        assert_eq!(ended?, Ended::Finished);
+        Ok(())
+    })
 }
 
 #[test]

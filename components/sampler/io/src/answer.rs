@@ -263,7 +263,7 @@ async fn matching(
         if let JobOutput::Traces(traces) = context
             .deps
             .querier
-            .run(&job, Source::Live(batches))
+            .run_maintenance(&job, Source::Live(batches))
             .await?
             .partial
             .found

@@ -8,8 +8,7 @@ use rkyv::{Archive, Serialize};
 use uuid::Uuid;
 use vivace_traceql::wire::Damage;
 
-use super::{WireError, check_version, encode, form_of};
-use crate::internal::limits::MESSAGE_BYTES;
+use super::{WireError, check_version, encode, form_of, result_message};
 use crate::internal::{Gap, Gaps};
 
 /// In the place of the version; no version will have this number.
@@ -48,11 +47,7 @@ pub fn with_gaps(answer: Bytes, gaps: &Gaps) -> Result<Bytes, WireError> {
     })?;
     // At most `MESSAGE_BYTES`.
     let length = (gaps.len() as u32).to_be_bytes();
-    let message = [&[MARKER][..], &length, &gaps, &answer].concat();
-    match message.len() {
-        0..=MESSAGE_BYTES => Ok(message.into()),
-        bytes => Err(WireError::TooLarge { bytes }),
-    }
+    result_message([&[MARKER][..], &length, &gaps, &answer].concat())
 }
 
 /// The encoded answer of a message, and what it lacks. Fails if the answer is of a version that is not known here.

@@ -30,7 +30,7 @@ pub use self::request::{
     encode_ids, encode_level, encode_page, encode_request,
 };
 use self::source::{ArchivedSourceForm, SourceForm};
-use super::limits::MESSAGE_BYTES;
+use super::limits::{MESSAGE_BYTES, RESULT_BYTES};
 use super::{Partial, QueryJob, Source, Unmasked};
 
 /// The first byte of every message.
@@ -41,6 +41,8 @@ pub const VERSION: u8 = 1;
 pub enum WireError {
     #[error("message of {bytes} bytes exceeds the limit of {MESSAGE_BYTES} bytes")]
     TooLarge { bytes: usize },
+    #[error("job result of {bytes} bytes exceeds the limit of {RESULT_BYTES} bytes")]
+    ResultTooLarge { bytes: usize },
     /// The other process is of another release.
     #[error("unsupported message version {found}; this build supports version {VERSION}")]
     UnknownVersion { found: u8 },
@@ -79,17 +81,14 @@ pub fn decode_job(message: &Bytes) -> Result<(QueryJob, Source), WireError> {
 
 /// Takes some microseconds for each group or trace, and so does reading: large ones belong beside the shard (`shards::side`).
 pub fn encode_partial(partial: &Partial) -> Result<Bytes, WireError> {
-    encode_with(
-        &partial::encode_prefix(&partial.cost, None),
-        &PartialForm::from(partial),
-        &[],
-    )
+    let prefix = partial::encode_prefix(&partial.cost, None);
+    result_message(serialize(&prefix, &PartialForm::from(partial))?)
 }
 
 /// The same for a query frontend, with the job's CPU time and the build of this process.
 pub fn encode_partial_of_build(partial: &Partial, build: &str) -> Result<Bytes, WireError> {
     let prefix = partial::encode_prefix(&partial.cost, Some(xxh64(build.as_bytes(), 0)));
-    encode_with(&prefix, &PartialForm::from(partial), &[])
+    result_message(serialize(&prefix, &PartialForm::from(partial))?)
 }
 
 /// Whether a partial result says that this build has made it.
@@ -100,7 +99,7 @@ pub fn is_of_build(message: &[u8], build: &str) -> bool {
 
 /// `plan` is that of the query, if it is one for metrics.
 pub fn decode_partial(message: &Bytes, plan: Option<&MetricsPlan>) -> Result<Partial, WireError> {
-    let form: &ArchivedPartialForm = form_of(message)?;
+    let form: &ArchivedPartialForm = form_of_any_size(message)?;
     let mut partial = form.read(plan)?;
     partial.cost.sources = partial::decode_sources(&message[1..]);
     partial.cost.cpu_time = partial::decode_run(&message[1..]).unwrap_or_default().0;
@@ -119,15 +118,27 @@ fn encode_with<F>(start: &[u8], form: &F, end: &[u8]) -> Result<Bytes, WireError
 where
     F: for<'a> Serialize<HighSerializer<Vec<u8>, ArenaHandle<'a>, Failure>>,
 {
-    let bytes = rkyv::api::high::to_bytes_in(form, [&[VERSION], start].concat());
-    let mut bytes: Vec<u8> = bytes.map_err(|Failure| WireError::Damaged {
-        why: "serialization failed",
-    })?;
+    let mut bytes = serialize(start, form)?;
     bytes.extend_from_slice(end);
     match bytes.len() {
         0..=MESSAGE_BYTES => Ok(bytes.into()),
         bytes => Err(WireError::TooLarge { bytes }),
     }
+}
+
+fn result_message(bytes: Vec<u8>) -> Result<Bytes, WireError> {
+    match bytes.len() {
+        0..=RESULT_BYTES => Ok(bytes.into()),
+        bytes => Err(WireError::ResultTooLarge { bytes }),
+    }
+}
+
+fn serialize<F>(start: &[u8], form: &F) -> Result<Vec<u8>, WireError>
+where
+    F: for<'a> Serialize<HighSerializer<Vec<u8>, ArenaHandle<'a>, Failure>>,
+{
+    let bytes = rkyv::api::high::to_bytes_in(form, [&[VERSION], start].concat());
+    bytes.map_err(|Failure| Damage("serialization failed").into())
 }
 
 /// Whether a message is of a version that is known here.
@@ -144,13 +155,19 @@ fn form_of<F>(message: &[u8]) -> Result<&F, WireError>
 where
     F: Portable + for<'a> CheckBytes<HighValidator<'a, Failure>>,
 {
-    let damaged = |why| WireError::Damaged { why };
     if message.len() > MESSAGE_BYTES {
         return Err(WireError::TooLarge {
             bytes: message.len(),
         });
     }
+    form_of_any_size(message)
+}
+
+fn form_of_any_size<F>(message: &[u8]) -> Result<&F, WireError>
+where
+    F: Portable + for<'a> CheckBytes<HighValidator<'a, Failure>>,
+{
     check_version(message)?;
     let form = rkyv::access::<F, Failure>(&message[1..]);
-    form.map_err(|Failure| damaged("content does not match the schema of its version"))
+    form.map_err(|Failure| Damage("content does not match the schema of its version").into())
 }

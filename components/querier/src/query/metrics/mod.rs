@@ -125,8 +125,10 @@ pub(super) struct Counting<'j> {
     pub partials: Partials,
     pub parts: Vec<Part>,
     sampler: Option<Sampler>,
-    /// It is for a restricted reader, and has met no visible span.
+    /// It is for a restricted reader or on live data, and has met no visible span.
     is_blank: bool,
+    /// Unlike blocks, live data is not chosen by the range. So only a span in the range ends `is_blank`.
+    is_live: bool,
     /// Of `partials` and `parts`.
     memory: FoundMemory,
 }
@@ -142,13 +144,18 @@ impl<'j> Counting<'j> {
             parts: Vec::new(),
             sampler: (sampling != Sampling::None && is_part).then(|| Sampler::new(sampling)),
             is_blank: plan.is_masked,
+            is_live: false,
             memory: FoundMemory::default(),
         }
     }
 
+    pub fn set_live(&mut self) {
+        (self.is_live, self.is_blank) = (true, true);
+    }
+
     pub fn answer(mut self) -> JobAnswer {
         if self.is_blank {
-            // A job that has run makes series of zeros, which would tell that there are hidden spans.
+            // A job that has run makes series of zeros, which would tell of hidden spans, or hide that traces have stopped.
             self.partials = self.plan.metrics.no_partials();
         }
         if let Some(sampler) = &self.sampler {
@@ -196,7 +203,8 @@ impl Counting<'_> {
         chunk: &mut dyn Chunk,
         among: Option<&Bitmap>,
     ) -> Result<ControlFlow<()>, VisitError> {
-        self.is_blank = false;
+        self.is_blank =
+            self.is_blank && self.is_live && !self.has_span_in_range(chunk, among).await?;
         let CountPlan { plans, shared, .. } = self.plan;
         if !shared.is_empty() {
             chunk.load(shared, None).await.map_err(VisitError::load)?;
@@ -232,6 +240,20 @@ impl Counting<'_> {
         let bytes = self.partials.memory_bytes() + size_of_val(&self.parts[..]);
         self.memory.is_now(bytes).map_err(VisitError::Other)?;
         Ok(ControlFlow::Continue(()))
+    }
+
+    async fn has_span_in_range(
+        &self,
+        chunk: &mut dyn Chunk,
+        among: Option<&Bitmap>,
+    ) -> Result<bool, VisitError> {
+        let loaded = chunk.load(&[Column::SpanStart], None).await;
+        loaded.map_err(VisitError::load)?;
+        let (request, starts) = (self.plan.metrics.request(), chunk.cells(&Column::SpanStart));
+        Ok((0..chunk.shape().spans()).any(|span| {
+            starts.is_some_and(|all| (request.start..=request.end).contains(&all.bits_of(span)))
+                && among.is_none_or(|among| among.contains(span))
+        }))
     }
 
     /// Spans of the chunk that are read; None: all.

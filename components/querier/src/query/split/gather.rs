@@ -2,10 +2,12 @@
 
 use std::cell::RefCell;
 use std::ops::ControlFlow;
+use std::pin::pin;
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use vivace_admission::DataSource;
 use vivace_block::BlockMeta;
 use vivace_boxed::boxed;
 use vivace_columns::{BatchChunk, Bitmap, Chunk, Column, Joining, Looked, in_both};
@@ -158,12 +160,13 @@ impl Querier {
         view: &TenantView,
         ids: &[TraceId],
     ) -> Result<(Vec<u32>, TenantView), Error> {
-        let holders = async || {
-            let mut cost = Cost::default();
-            (self.blocks_with(&view.tenant, &view.blocks, ids, &mut cost)).await
-        };
+        if view.blocks.is_empty() {
+            return Ok((vec![0; ids.len()], view.clone()));
+        }
+        let cost = &mut Cost::default();
+        let holders = pin!(self.blocks_with(&view.tenant, &view.blocks, ids, cost));
         let (mut counts, mut blocks) = (vec![0_u32; ids.len()], Vec::new());
-        for (at, own) in self.gate().with_room(holders).await? {
+        for (at, own) in self.gate().run(DataSource::Blocks, holders).await? {
             for (number, _) in in_both(ids, &own) {
                 counts[number as usize] += 1;
             }

@@ -17,7 +17,7 @@ use vivace_sidecar::projection::{ProjectionOptions, SECOND};
 use vivace_testkit::{fuzz_iterations, fuzz_seed};
 use vivace_traceql::AccessFilter;
 
-use crate::support::{BoxError, Store, TENANT, simulate};
+use crate::support::{BoxError, Store, TENANT, run_remotely, simulate};
 
 const ONE_SEGMENT: ProjectionOptions = ProjectionOptions {
     memory_bytes: 64 << 20,
@@ -45,8 +45,8 @@ impl Reader {
             }
             _ => Source::Block { meta, part, parts },
         };
-        let partial = match self.1.run(job, source).await {
-            Ok(answer) => answer.partial,
+        let partial = match run_remotely(&self.1, job, source).await {
+            Ok(partial) => partial,
             Err(error) => return (vec![error.to_string()], Cost::default()),
         };
         let mut lines: Vec<_> = match &partial.found {

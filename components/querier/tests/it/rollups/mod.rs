@@ -15,7 +15,7 @@ use vivace_querier::{Querier, QuerierCaches, TenantView};
 use vivace_query_metrics::{MetricsRequest, Series};
 use vivace_traceql::AccessFilter;
 
-use crate::support::{BoxError, Store, TENANT, simulate};
+use crate::support::{BoxError, Store, TENANT, run_remotely, simulate};
 
 const DENSE: Traffic = Traffic {
     traces: 9000,
@@ -70,7 +70,7 @@ impl Pair {
             self.view.block_bytes() / 5
         };
         for unit in querier.units(&job, &self.view, target, 1).await? {
-            let partial = querier.run(&job, unit.source).await?.partial;
+            let partial = run_remotely(querier, &job, unit.source).await?;
             read.push(partial.cost.inspected_spans);
             let JobOutput::Metrics(partials) = partial.found else {
                 return Err("no series".into());

@@ -13,6 +13,8 @@ use vivace_block::{BlockMeta, Countable};
 use vivace_block_reader::OpenBlock;
 use vivace_model::SpanBatch;
 use vivace_pause::never;
+use vivace_protocol::internal::{Partial, QueryJob, Source, wire};
+use vivace_querier::Querier;
 use vivace_querier::{BlockSource, ObjectPart, ObjectReadError};
 use vivace_shards::sim::{Ended, Sim};
 
@@ -160,4 +162,23 @@ pub fn simulate<Fut: Future<Output = Result<(), BoxError>> + 'static>(test: fn()
         Ok(Ended::Finished) => {}
         other => panic!("{other:?}"),
     }
+}
+
+/// Runs a job as a querier of a cluster does: the job and its result pass through their wire forms.
+pub async fn run_remotely(
+    querier: &Querier,
+    job: &QueryJob,
+    source: Source,
+) -> Result<Partial, BoxError> {
+    // Hidden traces travel beside the job.
+    let mut job = job.clone();
+    let hidden = std::mem::take(&mut job.apart.hidden);
+    let (mut job, source) = wire::decode_job(&wire::encode_job(&job, &source)?)?;
+    job.apart.hidden = hidden;
+    let job = Arc::new(job);
+    let message = wire::encode_partial(&querier.run(&job, source).await?.partial)?;
+    Ok(wire::decode_partial(
+        &message,
+        querier.plan(&job)?.metrics(),
+    )?)
 }

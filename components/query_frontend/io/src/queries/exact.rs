@@ -46,7 +46,7 @@ impl Planner {
             .filter(|_| query_view.size(view).may_have_split_traces());
         let timer = PhaseTimer::start(Phase::LiveData);
         let lists = try_join_all(listed.map(|part| part.list(&query_view.coverage))).await?;
-        let (live, of_lists): (Vec<_>, Vec<_>) = lists.into_iter().unzip();
+        let (mut live, mut of_lists): (Vec<_>, Vec<_>) = lists.into_iter().unzip();
         drop(timer);
         if search == SplitSearch::IdRanges {
             return self.in_rounds(view, (live, None), finished, later).await;
@@ -58,32 +58,12 @@ impl Planner {
         query_view.coverage.lacks(&gaps)?;
         let overlap = overlap.map_err(failed)?;
         drop(timer);
-        // A job's result can be used again only if the job names no more than the split traces of its own block.
-        if !overlap.traces.is_empty() && !view.blocks.is_empty() && self.inner.caches_results() {
-            return self
-                .in_rounds(view, (live, Some(overlap)), finished, later)
-                .await;
+        if overlap.traces.is_empty() {
+            live.clear();
+            of_lists.clear();
         }
-        drop((live, of_lists));
-        let has_splits = !overlap.traces.is_empty();
-        let (asked, apart) = (self.leaving(overlap), Rc::new(SplitTraces::default()));
-        let mut units = self.units(&asked.job, view).await?;
-        units.retain(|unit| {
-            has_splits
-                || unit
-                    .block_part()
-                    .is_none_or(|part| !finished.contains(&part))
-        });
-        let jobs = units.into_iter();
-        let jobs = jobs
-            .map(|unit| self.unit_job(&asked, unit, &apart))
-            .collect();
-        self.stages
-            .run(jobs, self.after_units(has_splits, later))
-            .await;
-        self.join_all(view, &self.matching(&apart).await, later)
-            .await;
-        Ok(())
+        self.in_rounds(view, (live, Some(overlap)), finished, later)
+            .await
     }
 
     /// What may follow the jobs on units. A live store of release 0.2 defers traces that are not known to be split.

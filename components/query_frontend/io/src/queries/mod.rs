@@ -6,6 +6,7 @@ mod exact;
 mod jobs;
 mod limits;
 mod needle;
+mod nested_values;
 mod redact;
 mod results;
 mod rounds;

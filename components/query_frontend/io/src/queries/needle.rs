@@ -46,7 +46,7 @@ impl Planner {
         };
         count("needle");
         if ids.is_empty() {
-            self.stages.run(vec![self.empty_job()], None).await;
+            self.stages.run(self.jobs_without_traces(), None).await;
             return Ok(true);
         }
         let holders = self.inner.querier.count_blocks(&self.view.stored, &ids);
@@ -56,15 +56,25 @@ impl Planner {
         let left = Rc::new(RefCell::new(BTreeSet::from_iter(ids)));
         let parts = self.in_one_part(&search, unstored).await?.into_iter();
         let parts = parts.enumerate().filter(|(_, ids)| !ids.is_empty());
-        let jobs: Vec<Job> = parts
+        let mut jobs: Vec<Job> = parts
             .map(|(part, ids)| self.live_job(part, ids, &left))
             .collect();
-        if !jobs.is_empty() {
-            self.stages.run(jobs, ANY_TIME).await;
+        if self.plan.metrics().is_some() {
+            jobs.extend(self.jobs_without_traces());
         }
+        self.stages.run(jobs, ANY_TIME).await;
         self.join_all(&view, &Vec::from_iter(left.take()), None)
             .await;
         Ok(true)
+    }
+
+    /// Jobs that find nothing. Those of a metrics query tell whether the tenant has data in the range.
+    fn jobs_without_traces(self: &Rc<Self>) -> Vec<Job> {
+        if self.plan.metrics().is_none() || !self.view.stored.blocks.is_empty() {
+            return vec![self.empty_job()];
+        }
+        let job = |part| self.live_job(part, Vec::new(), &Rc::default());
+        (0..self.view.live.len()).map(job).collect()
     }
 
     /// For each part of the live data, those of some traces that no other part has.

@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
-use vivace_admission::{Origin, Ticket};
+use vivace_admission::{DataSource, Origin, Ticket};
 use vivace_block::BlockMeta;
 use vivace_boxed::boxed;
 use vivace_engine::AnswerOptions;
@@ -166,6 +166,22 @@ impl ShardQueries {
         query: &str,
         window: Option<(i64, i64)>,
     ) -> Result<TraceSet, TraceSourceError> {
+        let all = self.first_matching(caller, query, window).await?;
+        if all.len() > TRACES_MOST {
+            return Err(TraceSourceError::Failed(format!(
+                "the query matches more than {TRACES_MOST} traces, the limit for one redaction; narrow its time range"
+            )));
+        }
+        Ok(all)
+    }
+
+    /// The same, but it stops once it has more traces than a redaction may remove.
+    pub(super) async fn first_matching(
+        &self,
+        caller: &Caller,
+        query: &str,
+        window: Option<(i64, i64)>,
+    ) -> Result<TraceSet, TraceSourceError> {
         let inner = &self.inner;
         let nanos = |time| u64::try_from(time).unwrap_or(0);
         let window = window.map_or(0..=u64::MAX, |(start, end)| nanos(start)..=nanos(end));
@@ -194,7 +210,9 @@ impl ShardQueries {
                 let scheduler = inner.querier.scheduler();
                 scheduler
                     .run_job(
-                        (Origin::Maintenance, &caller.tenant),
+                        Origin::Maintenance,
+                        DataSource::Blocks,
+                        &caller.tenant,
                         run,
                         TraceSourceError::is_busy,
                     )
@@ -203,9 +221,7 @@ impl ShardQueries {
             let mut found = found.buffer_unordered(JOBS_PER_SHARD * inner.workers.count());
             loop {
                 if all.len() > TRACES_MOST {
-                    return Err(TraceSourceError::Failed(format!(
-                        "the query matches more than {TRACES_MOST} traces, the limit for one redaction; narrow its time range"
-                    )));
+                    return Ok(all);
                 }
                 let Some((some, _)) = found.try_next().await? else {
                     break;

@@ -13,6 +13,7 @@ use vivace_block::BlockMeta;
 use vivace_boxed::boxed;
 use vivace_cache::Role;
 use vivace_messages::{FoundMemory, JobAnswer, TraceSourceError, offload_if_large};
+use vivace_protocol::internal::limits::MESSAGE_BYTES;
 use vivace_protocol::internal::{
     Cost, ExcludedTraces, JobOutput, Partial, QueryJob, Question, Source, wire,
 };
@@ -32,7 +33,7 @@ impl Inner {
         self.limits.config().query_frontend.result_cache
     }
 
-    pub(super) fn caches_results(&self) -> bool {
+    fn caches_results(&self) -> bool {
         self.caches_in_memory() || self.caches.is_some()
     }
 
@@ -144,7 +145,8 @@ impl Inner {
         let is_cut =
             matches!(&answer.partial.found, JobOutput::Metrics(partials) if partials.series().1);
         let outcome = outcome_of(answer, is_of_this_build && !is_cut);
-        if let Some(caches) = self.caches.as_ref().filter(|_| outcome.is_reusable) {
+        let is_stored = outcome.is_reusable && outcome.result.bytes <= MESSAGE_BYTES as u64;
+        if let Some(caches) = self.caches.as_ref().filter(|_| is_stored) {
             let (result, job) = (Arc::clone(&outcome.result), Arc::clone(job));
             if let Some(entry) = offload_if_large(result.bytes as usize, move || {
                 encode_entry(&job, &result.partial)

@@ -1,7 +1,7 @@
 //! `exact.rs` for a view whose IDs do not fit into memory. Workers find the split traces, each in a range of IDs, and stop when there are
 //! as many as the query may hold. That is a round: the blocks are evaluated within its ranges, each job with the split traces of its own
 //! block. Most views take one round.
-//! Rounds also serve views whose results are cached, since the key of such a job does not change with other blocks.
+//! Smaller views take one round too, since the cache key of such a job does not change with other blocks.
 //!
 //! Traces with live spans wait for the last round, so that live data is evaluated once. Redacted traces are treated like them.
 
@@ -32,7 +32,7 @@ use super::whole::{Finished, count};
 /// A job that joins traces takes no more of them once it has so many blocks.
 const JOINED_BLOCKS: usize = 64;
 
-/// While results are cached, a join takes traces from one period of a view. Their number, about, and their shortest length in seconds.
+/// A join takes traces from one period of a view. Their number, about, and their shortest length in seconds.
 const JOIN_PERIODS: i64 = 16;
 const MIN_JOIN_PERIOD: i64 = 3600;
 
@@ -148,6 +148,9 @@ impl Planner {
         view: &TenantView,
         split: Overlap,
     ) -> Result<Round, TraceSourceError> {
+        if split.traces.is_empty() {
+            return Ok(Round::default());
+        }
         let mut readable = view.clone();
         let by_block = loop {
             let error = match self
@@ -333,8 +336,7 @@ impl Planner {
         let end = |meta: &Arc<BlockMeta>| meta.end_time.timestamp();
         let length = view.blocks.first().map_or(0, end) - view.blocks.last().map_or(0, end);
         let seconds = MIN_JOIN_PERIOD << (length / JOIN_PERIODS / MIN_JOIN_PERIOD).max(1).ilog2();
-        let period =
-            |meta: &Arc<BlockMeta>| self.inner.caches_results().then(|| end(meta) / seconds);
+        let period = |meta: &Arc<BlockMeta>| end(meta) / seconds;
         let mut jobs: Vec<(Vec<TraceId>, Vec<Arc<BlockMeta>>)> = Vec::new();
         for meta in view.blocks.iter() {
             let ids = round

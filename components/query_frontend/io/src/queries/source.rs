@@ -1,6 +1,7 @@
 //! Jobs, and the shards that run them.
 
 use std::cell::Cell;
+use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -28,13 +29,15 @@ use vivace_query_metrics::{MetricsPlan, MetricsRequest, Partials};
 use vivace_redaction::Redactions;
 use vivace_tenants::ShardLimits;
 use vivace_traceql::Query;
+use vivace_truncation::TruncatedTraces;
 
 use super::jobs::no_jobs;
-use super::limits::WholeTraceLimits;
+use super::limits::{NANOS_PER_SECOND, WholeTraceLimits};
 use super::view::ReplicatedBlocks;
 use super::workers::Workers;
 use crate::live::LivePart;
 use crate::timeout::JobTimeout;
+use crate::traces::Traces;
 use crate::{FrontendDeps, Samplers};
 
 /// Queries of one shard; cheap to clone.
@@ -47,6 +50,7 @@ pub(super) struct Inner {
     pub(super) workers: Workers,
     pub(super) querier: Querier,
     pub(super) redactions: Arc<Redactions>,
+    truncated: Arc<TruncatedTraces>,
     pub(super) samplers: Option<Rc<dyn Samplers>>,
     pub(super) limits: Rc<ShardLimits>,
     /// See [`FrontendDeps::build`].
@@ -103,6 +107,7 @@ impl ShardQueries {
                 workers: deps.workers,
                 querier: deps.querier,
                 redactions: deps.redactions,
+                truncated: deps.truncated,
                 samplers: deps.samplers,
                 limits: deps.limits,
                 build: deps.build,
@@ -130,9 +135,21 @@ impl ShardQueries {
         self.samplers().filter(|samplers| samplers.may_have(tenant))
     }
 
-    /// When a lookup by trace ID needs live data.
-    pub(crate) fn live_policy(&self) -> LivePolicy {
-        self.inner.search.live
+    pub fn truncated(&self) -> &TruncatedTraces {
+        &self.inner.truncated
+    }
+
+    /// Returns the lookups by trace ID on the same sources.
+    pub(crate) fn lookups(&self) -> Traces {
+        let inner = &self.inner;
+        Traces {
+            queries: self.clone(),
+            querier: inner.querier.clone(),
+            redactions: Arc::clone(&inner.redactions),
+            policy: inner.search.live,
+            requests: inner.requests.clone(),
+            timeout: JobTimeout::of_lookups(inner.limits.config()),
+        }
     }
 
     pub(crate) fn workers(&self) -> &Workers {
@@ -179,19 +196,14 @@ impl Inner {
         job: &Arc<QueryJob>,
         source: Source,
     ) -> Result<(JobAnswer, bool), TraceSourceError> {
-        let timeout = match source {
-            // These jobs grow with the query, not up to `target_bytes_per_job`.
-            Source::Traces { .. } | Source::Ids { .. } => JobTimeout::default(),
-            _ => self.timeout,
-        };
         let timer = self
             .requests
             .as_ref()
             .map(|requests| requests.begin(QueryOperation::of(job)));
-        let answer = self.workers.run(&self.querier, job, source, &self.build);
-        let answer = timeout
-            .bound_in_turn(self.querier.scheduler(), answer)
-            .await;
+        let (querier, scheduler) = (&self.querier, self.querier.scheduler());
+        let run = self.workers.run(querier, job, source.clone(), &self.build);
+        let answer = self.timeout.bound_in_turn(scheduler, Some(&source), run);
+        let answer = answer.await;
         if let Some(timer) = timer {
             let reads = answer.as_ref().map(|(answer, _)| answer.partial.cost.reads);
             timer.has_read(&job.caller.tenant, reads.unwrap_or(0));
@@ -219,7 +231,7 @@ impl Inner {
                 .map(|requests| requests.begin(QueryOperation::of(job)));
             let answer = self
                 .timeout
-                .bound_in_turn(self.querier.scheduler(), answer)
+                .bound_in_turn(self.querier.scheduler(), None, answer)
                 .await;
             counted
                 .into_iter()
@@ -327,6 +339,11 @@ impl QuerySource for ShardQueries {
             }
         }
         .boxed_local()
+    }
+
+    fn has_blocks(&self, tenant: &str, range: &RangeInclusive<u64>) -> bool {
+        let [start, end] = [range.start(), range.end()].map(|nanos| nanos / NANOS_PER_SECOND);
+        self.inner.querier.has_blocks_within(tenant, start, end)
     }
 
     fn has_unsampled(&self, tenant: &str) -> bool {

@@ -2,7 +2,7 @@
 
 use vivace_shards::rand::below;
 
-use crate::spans::{Attributes, SECOND, Span, Val};
+use super::spans::{Attributes, SECOND, Span, Val};
 
 /// Spans start within so many seconds.
 pub const PERIOD: u64 = 600;
@@ -316,5 +316,64 @@ pub fn request(traces: u64, first: u64, is_one_chunk: bool) -> String {
             trace(),
             trace()
         ),
+    }
+}
+
+/// [`spans`] in the five rounds in which they arrive, a fifth of them late. Some services have clustered durations, and `m` has mixed types.
+pub fn rounds(traces: u64, first: u64) -> [Vec<Span>; 5] {
+    use Val::{Float, Int, Text};
+    let mut rounds = [const { Vec::new() }; 5];
+    for mut span in spans(traces, first) {
+        span.attributes.push((
+            "m",
+            pick(&[Text("none"), Int(7), Int(1), Float(0.1), Float(2.7)]),
+        ));
+        if !chance(8) {
+            span.duration = (550 + below(3)) * 1_000_000;
+        }
+        let delay = if chance(5) { 1 + below(2) } else { 0 };
+        rounds[((span.start / SECOND - first) * 5 / PERIOD + delay).min(4) as usize].push(span);
+    }
+    rounds
+}
+
+/// A [`request`] whose range has all spans or none, so that its answer does not depend on the borders of blocks.
+pub fn parity_request(traces: u64, first: u64) -> String {
+    let all = format!("start={}&end={}", first - 60, first + PERIOD);
+    let simple = pick(&[
+        "{}",
+        "{ status = error }",
+        "{ kind = server }",
+        "{ name = `nothing` }",
+        "{ name = `nothing` } >> {}",
+    ]);
+    match below(12) {
+        0 => format!(
+            "/api/search?q={} with (most_recent=true)&limit={}&spss=100&{all}",
+            pipeline(),
+            1 + below(8)
+        ),
+        1 => format!(
+            "/api/search?q={} | {}(span.m) > 2&limit=5000&spss=100&{all}",
+            filter(),
+            pick(&["sum", "avg"])
+        ),
+        2 => format!(
+            "/api/metrics/query_range?q={simple} | {} with (exemplars=false)&step=60s&{all}",
+            pick(&["quantile_over_time(duration, .5, .9)", "rate()"])
+        ),
+        3 => format!(
+            "/api/metrics/query_range?q={simple} | rate()&step=60s&start={}&end={}",
+            first + 2 * PERIOD,
+            first + 3 * PERIOD
+        ),
+        _ => loop {
+            let target = request(traces, first, false);
+            match target.split_once("start=") {
+                Some((before, _)) => break format!("{before}{all}"),
+                None if target.starts_with("/api") => break target,
+                None => {}
+            }
+        },
     }
 }

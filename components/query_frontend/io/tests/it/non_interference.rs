@@ -15,6 +15,7 @@ use vivace_shards::time::unix_nanos;
 use vivace_testkit::{for_each_seed, has_other_seeds, seeds};
 
 use crate::draw::{self, Condition, chance, pick};
+use crate::normalize::normalize;
 use crate::server::{Answer, Server, SpanLocation, Store, restricted, simulate};
 use crate::sidecar_faults::Fault;
 use crate::spans::{SECOND, Span};
@@ -93,30 +94,9 @@ pub async fn pages(server: &Server, caller: &Caller, target: &str) -> Vec<Answer
 
 /// What an unrestricted reader must agree with: all but what follows from how spans lie: counters, cursors, exemplars, the order of lists.
 pub fn content(pages: &[Answer]) -> Vec<(u16, Value)> {
-    fn sort(value: &mut Value) {
-        match value {
-            Value::Array(all) => {
-                all.iter_mut().for_each(sort);
-                // Joined spans of a block have this tag even where it is missing, and reads as "".
-                all.retain(|one| one != "service.name");
-                all.retain(|one| one["name"] != "resource" || one["tags"] != Value::Array(vec![]));
-                // `compare` leaves out child counts in vParquet4, which does not store them. Joined spans have them.
-                let has = |series: &Value, key: &str| series["labels"].to_string().contains(key);
-                all.retain(|one| !(has(one, "__meta_type") && has(one, "span:childCount")));
-                all.sort_by_cached_key(Value::to_string);
-            }
-            Value::Object(all) => {
-                // `spanSet` repeats the first of `spanSets`.
-                let left_out = ["metrics", "nextCursor", "exemplars", "spanSet"];
-                all.retain(|key, _| !left_out.contains(&&**key));
-                all.values_mut().for_each(sort);
-            }
-            _ => {}
-        }
-    }
     let all = pages.iter().map(|page| (page.0, page.json()));
     let mut all: Vec<_> = all.collect();
-    all.iter_mut().for_each(|(_, json)| sort(json));
+    all.iter_mut().for_each(|(_, json)| normalize(json));
     // After a full page a restricted reader always gets a cursor.
     if all.len() > 1 && all[all.len() - 1].1["traces"] == Value::Array(Vec::new()) {
         all.pop();

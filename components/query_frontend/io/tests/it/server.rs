@@ -29,7 +29,7 @@ use vivace_protocol::internal::{
     Caller, Cost, Gaps, Policy, QueryJob, SearchQuestion, Source, TracePage, wire,
 };
 use vivace_protocol::trace::Fragment;
-use vivace_querier::{BlockSource, ObjectPart, ObjectReadError, Querier, QuerierCaches};
+use vivace_querier::{BlockSource, JobAnswer, ObjectPart, ObjectReadError, Querier, QuerierCaches};
 use vivace_query_frontend::TraceSourceError;
 use vivace_query_frontend_io::{
     DeferredSources, FromSamplers, FrontendDeps, RecentRange, Samplers, ShardQueries, Workers,
@@ -345,6 +345,13 @@ pub fn runs_of(batches: &[SpanBatch], share: &Arc<SummaryShare>) -> Vec<LiveRun>
     (0..).step_by(2).zip(batches.chunks(2)).map(run).collect()
 }
 
+/// Returns a result as another process receives it.
+fn through_the_wire(querier: &Querier, job: &Arc<QueryJob>, mut answer: JobAnswer) -> JobAnswer {
+    let message = wire::encode_partial_of_build(&answer.partial, "test").unwrap();
+    answer.partial = wire::decode_partial(&message, querier.plan(job).unwrap().metrics()).unwrap();
+    answer
+}
+
 /// What a shard does for a query.
 fn receive(store: &Store, querier: &Querier, message: Message) {
     match message {
@@ -363,7 +370,7 @@ fn receive(store: &Store, querier: &Querier, message: Message) {
                 if let Some(answer) = reply.work(querier.run(&job, source)).await {
                     let cost = answer.as_ref().map(|answer| answer.partial.cost);
                     costs.borrow_mut()[usize::from(kind)].add(cost.unwrap_or_default());
-                    drop(reply.send(answer));
+                    drop(reply.send(answer.map(|answer| through_the_wire(&querier, &job, answer))));
                 }
             };
             spawn(Class::Query, running).detach();
@@ -374,6 +381,11 @@ fn receive(store: &Store, querier: &Querier, message: Message) {
             traces,
             mut reply,
         } => {
+            let job = Arc::new(
+                wire::decode_job(&wire::encode_job(&job, &Source::Live(Vec::new())).unwrap())
+                    .unwrap()
+                    .0,
+            );
             store.jobs.set(store.jobs.get() + 1);
             let (querier, costs) = (querier.clone(), Rc::clone(&store.costs));
             let running = async move {
@@ -383,7 +395,7 @@ fn receive(store: &Store, querier: &Querier, message: Message) {
                 {
                     let cost = answer.as_ref().map(|answer| answer.partial.cost);
                     costs.borrow_mut()[0].add(cost.unwrap_or_default());
-                    drop(reply.send(answer));
+                    drop(reply.send(answer.map(|answer| through_the_wire(&querier, &job, answer))));
                 }
             };
             spawn(Class::Query, running).detach();

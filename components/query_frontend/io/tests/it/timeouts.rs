@@ -2,17 +2,18 @@
 
 use std::time::Duration;
 
+use futures_util::future::{join, join_all};
 use vivace_block::Format;
 use vivace_config::Config;
 use vivace_config::types::secs;
 use vivace_protocol::internal::Caller;
-use vivace_protocol::tempopb::{SearchRequest, SearchResponse};
+use vivace_protocol::tempopb::{QueryInstantRequest, SearchRequest, SearchResponse};
 use vivace_shards::BoxError;
 use vivace_shards::grpc::Code;
-use vivace_shards::time::Instant;
+use vivace_shards::time::{Instant, sleep, unix_nanos};
 
 use crate::server::{Server, SpanLocation, Store, simulate};
-use crate::spans::recent;
+use crate::spans::{SECOND, recent};
 
 const SEARCH: &str = "/api/search?q={ name = `root` }";
 const TAGS: &str = "/api/v2/search/tag/name/values";
@@ -71,6 +72,65 @@ fn a_slow_job_fails_its_query_once_and_names_the_key() {
             text.contains("querier.trace_by_id.query_timeout (10s)"),
             "{text}"
         );
+        Ok(())
+    });
+}
+
+#[test]
+fn a_stuck_bucket_fails_a_crowd_at_once_and_live_data_is_served() {
+    simulate(1, || async {
+        let (mut store, caller) = (Store::default(), &Caller::unrestricted("all"));
+        let (live, mut old) = (
+            recent(1, 1, 0, "shop", "root"),
+            recent(2, 1, 0, "shop", "root"),
+        );
+        old.start -= 1800 * SECOND;
+        store
+            .add(
+                "all",
+                SpanLocation::Block(Format::VParquet5, 1 << 30),
+                &[old],
+                None,
+            )
+            .await;
+        store.add("all", SpanLocation::Live, &[live], None).await;
+        store.latency = Duration::from_secs(3600);
+        let (server, began) = (Server::start(store, 0, None).await?, Instant::now());
+        let panels = join_all((0..150).map(async |number| {
+            let request = QueryInstantRequest {
+                query: format!("{{ span.n > {number} }} | rate()"),
+                start: unix_nanos() - 3600 * SECOND,
+                end: unix_nanos(),
+            };
+            let (_, end) = server
+                .call::<()>(
+                    caller,
+                    "/tempopb.StreamingQuerier/MetricsQueryInstant",
+                    request,
+                )
+                .await;
+            assert!(matches!(
+                end.unwrap_err().code,
+                Code::DeadlineExceeded | Code::Unavailable
+            ));
+            assert!(began.elapsed().as_secs() < 45, "{:?}", began.elapsed());
+        }));
+        let recent = async {
+            for _ in 0..12 {
+                sleep(Duration::from_secs(5)).await;
+                let (asked, answer) = (
+                    Instant::now(),
+                    server
+                        .ask(
+                            std::slice::from_ref(caller),
+                            &format!("{METRICS}&since=10m"),
+                        )
+                        .await,
+                );
+                assert_eq!((answer.0, asked.elapsed().as_secs()), (200, 0));
+            }
+        };
+        join(panels, recent).await;
         Ok(())
     });
 }

@@ -4,6 +4,7 @@ use vivace_engine::{Order, SortPosition};
 use vivace_model::TraceId;
 
 use super::*;
+use crate::params::search::Page;
 
 #[test]
 fn refused_searches_have_the_texts_of_the_specification() {
@@ -338,7 +339,13 @@ fn logfmt_is_read() {
 #[test]
 fn a_page_continues_in_the_range_of_the_first_one() {
     let plan = search("q={} with(most_recent=true)&order=slowest").unwrap();
-    assert_eq!(plan.page, Some(Page { after: None }));
+    assert_eq!(
+        plan.page,
+        Some(Page {
+            after: None,
+            has_cursor: true
+        })
+    );
     assert_eq!(plan.spec.question.options.order, Order::Slowest);
     assert_eq!(search("q={}").unwrap().page, None);
     let place = |nanos| SortPosition {
@@ -359,7 +366,13 @@ fn a_page_continues_in_the_range_of_the_first_one() {
     assert_eq!(question.window, start..=cursor.end);
     assert_eq!(question.options.from, Some(place(8)));
     let after = Some(place(7));
-    assert_eq!(plan.page, Some(Page { after }));
+    assert_eq!(
+        plan.page,
+        Some(Page {
+            after,
+            has_cursor: true
+        })
+    );
     for (text, why) in [
         (
             "q={}&order=oldest",

@@ -127,6 +127,7 @@ async fn run_on(
     {
         results.add(querier, part).await?;
     }
+    let _copies = vivace_messages::reserve_for_encoding(results.partial())?;
     answer.partial = wire::encode_partial(results.partial())?;
     answer.gap = (reader.lost_records() > 0).then(|| {
         let lost = reader.lost_records();

@@ -144,3 +144,17 @@ fn damage_is_refused_or_harmless() {
         });
     }
 }
+
+#[test]
+fn a_result_may_be_larger_than_other_messages() {
+    let mut tags = vivace_engine::FoundTags::default();
+    tags.values
+        .insert(("string", "x".repeat(MESSAGE_BYTES).into()));
+    let partial = Partial {
+        found: crate::internal::JobOutput::Tags(tags),
+        apart: Vec::new(),
+        cost: Default::default(),
+    };
+    let received = decode_partial(&encode_partial(&partial).unwrap(), None).unwrap();
+    assert!(received.memory_bytes() > MESSAGE_BYTES);
+}
