@@ -82,7 +82,7 @@ pub trait TraceHider {
         &'a self,
         tenant: &'a str,
         criteria: &'a Criteria,
-    ) -> LocalBoxFuture<'a, Result<Vec<[u8; 16]>, SchedulerRefusal>>;
+    ) -> LocalBoxFuture<'a, Result<FoundTraces, SchedulerRefusal>>;
 
     /// Hides the traces that are asked for. It is durable when this resolves.
     fn hide<'a>(
@@ -133,4 +133,11 @@ impl SchedulerDeps {
         let list = &self.blocklist;
         list.is_complete().then(|| list.tenants())
     }
+}
+
+/// The traces that a redaction's query has found.
+pub struct FoundTraces {
+    pub ids: Vec<[u8; 16]>,
+    /// See [`crate::Submitted::unexamined`].
+    pub unexamined: usize,
 }

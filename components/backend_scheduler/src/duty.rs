@@ -269,7 +269,8 @@ impl Inner {
             }
             let Some((_, listed)) = &tenant else { continue };
             let state = &mut *self.state.borrow_mut();
-            let Some(job) = state.jobs.get(&id) else {
+            // A redaction may have been submitted during a wait.
+            let Some(job) = state.jobs.get(&id).filter(|job| !state.batches.awaits(job)) else {
                 continue;
             };
             let count = job

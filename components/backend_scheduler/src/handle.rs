@@ -29,6 +29,12 @@ pub(crate) enum Request {
         outcome: Outcome,
         reply: Reply<Result<(), SchedulerRefusal>>,
     },
+    /// Whether a worker still has a job.
+    Confirm {
+        worker: String,
+        job: String,
+        reply: Reply<Result<bool, SchedulerRefusal>>,
+    },
     /// A call of `tempopb.BackendScheduler`.
     Call {
         request: grpc::SchedulerCall,
@@ -68,6 +74,17 @@ impl SchedulerHandle {
         worker: String,
     ) -> Option<Result<Option<Assigned>, SchedulerRefusal>> {
         self.ask(|reply| Request::Next { worker, reply }).await
+    }
+
+    /// See [`crate::Scheduler::confirm`]. None: the process is stopping.
+    #[boxed]
+    pub async fn confirm(
+        &self,
+        worker: String,
+        job: String,
+    ) -> Option<Result<bool, SchedulerRefusal>> {
+        self.ask(|reply| Request::Confirm { worker, job, reply })
+            .await
     }
 
     /// Reports the outcome of a job. None: the process is stopping.

@@ -36,7 +36,9 @@ mod work_list;
 
 pub use compactors::compactor_name;
 pub use config::Config;
-pub use deps::{CompactionOverrides, Hiding, LogProgress, Repeat, SchedulerDeps, TraceHider};
+pub use deps::{
+    CompactionOverrides, FoundTraces, Hiding, LogProgress, Repeat, SchedulerDeps, TraceHider,
+};
 pub use handle::{SchedulerHandle, add_methods};
 pub use refused::SchedulerRefusal;
 pub use relay::{RELAY_VERSION, RedactionRelay};

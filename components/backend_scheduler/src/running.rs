@@ -116,6 +116,9 @@ async fn answer(scheduler: Scheduler, requests: Receiver<Request>) {
                         let _ = reply.send(answer);
                     }
                 }
+                Request::Confirm { worker, job, reply } => {
+                    let _ = reply.send(scheduler.confirm(&worker, &job));
+                }
                 Request::Exclusive { job, reply } => {
                     let _ = reply.send(scheduler.exclusive_until(&job));
                 }

@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use futures_util::future::{Either, select};
 use vivace_boxed::boxed;
-use vivace_protocol::backend_work::{Assigned, Outcome};
+use vivace_protocol::backend_work::{Assigned, FailureKind, Outcome};
 use vivace_protocol::tempopb::backend_scheduler::JobType;
 use vivace_shards::metrics::BoundedLabel;
 use vivace_shards::time::{Instant, timeout};
@@ -135,6 +135,22 @@ impl Scheduler {
         inner.check_open()?;
         inner.end(job, outcome)?;
         inner.persist(job).await
+    }
+
+    /// Returns whether a worker still has its job, and may write the meta of its output. The job's timeout then starts again.
+    pub fn confirm(&self, worker: &str, id: &str) -> Result<bool, SchedulerRefusal> {
+        self.inner.check_open()?;
+        let jobs = &mut self.inner.state.borrow_mut().jobs;
+        let is_own = jobs.get(id).is_some_and(|job| {
+            // A merge that has only been slow is taken up again, unless another attempt has begun.
+            let has_timed_out = job.stage == Stage::Failed && job.failure == FailureKind::Other;
+            job.worker == worker && (job.stage == Stage::Running || has_timed_out)
+        });
+        Ok(is_own
+            && jobs.change(id, |job| {
+                job.start(worker, now());
+                job.may_have_output = true;
+            }))
     }
 
     /// See [`crate::SchedulerHandle::exclusive_until`].

@@ -9,6 +9,7 @@ use vivace_protocol::backend_work::Criteria;
 use vivace_shards::breathe;
 
 use crate::deps::CompactionOverrides;
+use crate::deps::FoundTraces;
 use crate::inner::{Inner, now};
 use crate::jobs::{Job, Stage, Task, nanos};
 use crate::limits::{BLOCKS_PER_BREATH, JOBS_PER_BREATH, TRACE_IDS};
@@ -29,6 +30,8 @@ pub struct Submitted {
     pub jobs: usize,
     /// The traces that match, if they were counted.
     pub traces: Option<usize>,
+    /// Traces with maps or lists that the query's patterns could not be applied to. They are not removed.
+    pub unexamined: usize,
 }
 
 impl Scheduler {
@@ -44,7 +47,7 @@ impl Scheduler {
         if !is_extended(&criteria) {
             return self.submit(tenant, criteria, dry_run, false).await;
         }
-        let ids = self.inner.find_traces(tenant, &criteria).await?;
+        let FoundTraces { ids, unexamined } = self.inner.find_traces(tenant, &criteria).await?;
         let traces = Some(ids.len());
         let submitted = match ids.len() {
             0 => Submitted::default(),
@@ -60,6 +63,7 @@ impl Scheduler {
         };
         Ok(Submitted {
             traces,
+            unexamined,
             ..submitted
         })
     }
@@ -80,9 +84,10 @@ impl Scheduler {
             if !dry_run {
                 return self.redact(tenant, criteria, false).await;
             }
-            let traces = Some(self.inner.find_traces(tenant, &criteria).await?.len());
+            let found = self.inner.find_traces(tenant, &criteria).await?;
             return Ok(Submitted {
-                traces,
+                traces: Some(found.ids.len()),
+                unexamined: found.unexamined,
                 ..Submitted::default()
             });
         }
@@ -179,6 +184,7 @@ impl Scheduler {
             batch: id.to_string(),
             jobs,
             traces,
+            unexamined: 0,
         })
     }
 }
@@ -189,7 +195,7 @@ impl Inner {
         &self,
         tenant: &str,
         criteria: &Criteria,
-    ) -> Result<Vec<[u8; 16]>, SchedulerRefusal> {
+    ) -> Result<FoundTraces, SchedulerRefusal> {
         self.check_open()?;
         if !self.deps.hider.can_hide(criteria) {
             return Err(SchedulerRefusal::Invalid(format!(

@@ -79,6 +79,7 @@ impl Worker {
                 .await;
         }
         drop(permit);
+        self.confirm_job().await?;
         meta.replaces = Some(Arc::new(Replaces {
             blocks: inputs.to_vec(),
             kept: metas.iter().any(|meta| !meta.expires_by_default()),

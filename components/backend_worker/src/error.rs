@@ -23,6 +23,9 @@ pub enum Error {
     /// Somebody else has marked or deleted it, or it is not whole yet.
     #[error("block {block} to compact was not found")]
     NotThere { block: Uuid },
+    /// Its inputs may have been redacted since, so its output is not published.
+    #[error("the scheduler has not confirmed that this worker still has the job")]
+    Unconfirmed,
     /// The inputs can't become one block.
     #[error(transparent)]
     Merge(#[from] MergeError),
@@ -36,7 +39,7 @@ impl Error {
     pub fn is_retryable(&self) -> bool {
         matches!(
             self,
-            Self::Store { .. } | Self::InputMeta { .. } | Self::NotThere { .. }
+            Self::Store { .. } | Self::InputMeta { .. } | Self::NotThere { .. } | Self::Unconfirmed
         )
     }
 

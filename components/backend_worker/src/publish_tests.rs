@@ -65,6 +65,10 @@ impl JobSource for Scheduler {
         .boxed_local()
     }
 
+    fn confirm<'a>(&'a self, _: &'a str) -> LocalBoxFuture<'a, Result<bool, BoxError>> {
+        unreachable!("the metas are written")
+    }
+
     fn update<'a>(
         &'a self,
         _: &'a str,
@@ -86,21 +90,21 @@ impl JobSource for Scheduler {
 }
 
 /// Runs a worker for some time, with so many jobs.
-async fn work_for(time: Duration, jobs: u128, fails: bool) -> Result<Scheduler, BoxError> {
+async fn work_for(time: Duration, jobs: u128, fails: bool) -> Result<Rc<Scheduler>, BoxError> {
     let (context, querier) = context_and_querier("")?;
-    let scheduler = Scheduler {
+    let scheduler = Rc::new(Scheduler {
         store: sim::durable(SimStore::new).ok_or("not simulated")?,
         context: context.clone(),
         waiting: RefCell::new(0..jobs),
         fails,
         reports: RefCell::default(),
-    };
+    });
     let config = Config {
         settle: SETTLE,
         finish: Duration::ZERO,
     };
     let worker = Worker::new(config, context, querier, None);
-    worker.run(&scheduler, sleep(time)).await;
+    worker.run(scheduler.clone(), sleep(time)).await;
     Ok(scheduler)
 }
 

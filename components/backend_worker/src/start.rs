@@ -31,6 +31,6 @@ pub fn start_worker(
     };
     vivace_backend_scheduler::grpc::SchedulerGrpcClient::bad_jobs();
     let worker = Worker::new(config, context.clone(), querier, shards);
-    let work = async move { worker.run(&*jobs, shutdown::signal().wait()).await };
+    let work = async move { worker.run(jobs, shutdown::signal().wait()).await };
     spawn(Class::Background, work)
 }

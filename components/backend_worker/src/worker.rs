@@ -1,6 +1,8 @@
 //! The loop: ask for a job, do it, tell.
 
+use std::cell::RefCell;
 use std::pin::pin;
+use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::{Either, select};
@@ -39,6 +41,8 @@ pub(crate) struct Worker {
     pub shards: Option<Peers<Message>>,
     pub metrics: Metrics,
     pub unpublished: Unpublished,
+    /// The running job and its source. None in an offline command, which holds the lease itself.
+    assignment: RefCell<Option<(String, Rc<dyn JobSource>)>>,
 }
 
 impl Worker {
@@ -55,11 +59,12 @@ impl Worker {
             shards,
             metrics: Metrics::register(),
             unpublished: Unpublished::default(),
+            assignment: RefCell::default(),
         }
     }
 
     /// Works until `stop` resolves.
-    pub async fn run(self, jobs: &dyn JobSource, stop: impl Future<Output = ()>) {
+    pub async fn run(self, jobs: Rc<dyn JobSource>, stop: impl Future<Output = ()>) {
         select(
             pin!(self.do_jobs(jobs, stop)),
             pin!(self.publish_when_due()),
@@ -67,15 +72,17 @@ impl Worker {
         .await;
     }
 
-    async fn do_jobs(&self, jobs: &dyn JobSource, stop: impl Future<Output = ()>) {
+    async fn do_jobs(&self, jobs: Rc<dyn JobSource>, stop: impl Future<Output = ()>) {
         let mut stop = pin!(stop);
         loop {
-            let next = pin!(self.next(jobs));
+            let next = pin!(self.next(&*jobs));
             let job = match select(next, stop.as_mut()).await {
                 Either::Left((job, _)) => job,
                 Either::Right(_) => return,
             };
-            let work = Box::pin(self.work_while_held(jobs, &job));
+            self.assignment
+                .replace(Some((job.id.clone(), Rc::clone(&jobs))));
+            let work = Box::pin(self.work_while_held(&*jobs, &job));
             if let Either::Right((_, work)) = select(work, stop.as_mut()).await {
                 let finished = timeout(self.config.finish, work).await;
                 if finished.is_err() {
@@ -141,6 +148,11 @@ impl Worker {
     async fn work(&self, jobs: &dyn JobSource, job: &Assigned) {
         self.metrics.jobs.inc();
         let done = self.metrics.busy.polls(self.carry_out(job)).await;
+        if let Err(error @ Error::Unconfirmed) = &done {
+            // A report of failure would end the attempt of the worker that has the job now.
+            tracing::warn!(job = job.id, tenant = job.tenant, %error, "discarding the output of a job");
+            return;
+        }
         let outcome = done.unwrap_or_else(|error| {
             tracing::warn!(
                 msg = "a job of the backend worker failed; reporting the failure to the scheduler",
@@ -153,19 +165,39 @@ impl Worker {
                 kind: error.kind(),
             }
         });
+        let report = async || jobs.update(&job.id, outcome.clone()).await;
+        if let Err(error) = self.call_with_retries("report a job", report).await {
+            tracing::warn!(msg = "failed to report a job to the scheduler; it may be assigned again", job = job.id, %error);
+        }
+    }
+
+    /// Has to precede the write of an output's meta.
+    pub async fn confirm_job(&self) -> Result<(), Error> {
+        let Some((job, jobs)) = self.assignment.borrow().clone() else {
+            return Ok(());
+        };
+        let confirm = async || jobs.confirm(&job).await;
+        match self.call_with_retries("confirm a job", confirm).await {
+            Ok(true) => Ok(()),
+            Ok(false) | Err(_) => Err(Error::Unconfirmed),
+        }
+    }
+
+    async fn call_with_retries<T>(
+        &self,
+        what: &str,
+        call: impl AsyncFn() -> Result<T, BoxError>,
+    ) -> Result<T, BoxError> {
         let mut backoff = Backoff::new(CALL_RETRY_FIRST, CALL_RETRY_MOST);
-        for attempt in 1..=REPORT_ATTEMPTS {
-            let Err(error) = jobs.update(&job.id, outcome.clone()).await else {
-                return;
-            };
-            if attempt == REPORT_ATTEMPTS {
-                tracing::warn!(msg = "failed to report a job to the scheduler; it may be assigned again", job = job.id, %error);
-                return;
-            }
+        for _ in 1..REPORT_ATTEMPTS {
             let pause = backoff.next_delay();
-            self.retry("report a job", &error, pause);
+            match call().await {
+                Err(error) => self.retry(what, &error, pause),
+                answer => return answer,
+            }
             sleep(pause).await;
         }
+        call().await
     }
 
     /// Runs one job. Unless `settle` is zero, only [`Self::run`] publishes the blocks that it writes.

@@ -130,6 +130,11 @@ impl TruncatedTraces {
         }
     }
 
+    /// Whether the marks of a tenant's redacted traces may still be stored.
+    pub fn has_pending_removal(&self, tenant: &str) -> bool {
+        self.state().redacted.contains_key(tenant)
+    }
+
     fn note_redactions(&self, all: &ByTenant) {
         for (tenant, redaction) in all.iter().filter(|(_, one)| !one.traces.is_empty()) {
             let redacted = &mut self.state().redacted;

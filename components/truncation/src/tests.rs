@@ -169,7 +169,9 @@ fn a_redaction_removes_the_marks_of_its_traces_only() {
         (world.redactions).replace(ByTenant::from([("a".to_owned(), redaction)]));
         // However short it is.
         world.redactions.replace(ByTenant::new());
+        assert!(traces.has_pending_removal("a"));
         sleep(UPLOAD_PAUSE).await;
+        assert!(!traces.has_pending_removal("a"));
         for traces in [traces, world.start(false).await?.0] {
             assert!(!traces.contains("a", ONE));
             assert!(traces.contains("a", TWO) && traces.contains("b", ONE));

@@ -210,6 +210,7 @@ fn report(wanted: &Redact, submitted: &Submitted) -> String {
         batch,
         jobs,
         traces,
+        unexamined,
     } = submitted;
     let tenant = &wanted.tenant;
     let mut text = match traces {
@@ -236,6 +237,13 @@ fn report(wanted: &Redact, submitted: &Submitted) -> String {
             "dry run {batch} started: {jobs} blocks are checked, nothing is removed; use --apply to remove the traces\n"
         ),
     };
+    if *unexamined > 0 {
+        text += &format!(
+            "warning: the maps, lists or bytes of at least {unexamined} more traces could not be read in time, and were not examined; repeat the query over shorter time ranges\n"
+        );
+    } else if wanted.query.iter().any(|text| !text.contains("=~")) {
+        text += "note: maps, mixed lists and bytes were not examined; only =~ looks inside them\n";
+    }
     text
 }
 

@@ -107,9 +107,29 @@ impl SchedulerGrpcClient {
             worker_id: worker.to_owned(),
             job_id: job.to_owned(),
             hands_back,
+            confirms: false,
         };
         self.send(HEARTBEAT, &request, &self.options).await?;
         Ok(())
+    }
+
+    /// See [`crate::Scheduler::confirm`]. Tempo's scheduler cannot tell, and that of release 0.4 only for a compactor.
+    #[boxed]
+    pub async fn confirm(&self, worker: &str, job: &str) -> Result<bool, Status> {
+        let request = Heartbeat {
+            worker_id: worker.to_owned(),
+            job_id: job.to_owned(),
+            hands_back: false,
+            confirms: true,
+        };
+        let Err(status) = self.send(HEARTBEAT, &request, &self.options).await else {
+            return Ok(true);
+        };
+        match status.code {
+            Code::Aborted => Ok(false),
+            Code::NotFound | Code::Unimplemented => Ok(!is_compactor(worker)),
+            _ => Err(status),
+        }
     }
 
     /// Counts jobs that a worker could not understand. An alert needs the series before the first one.
@@ -191,6 +211,7 @@ impl SchedulerGrpcClient {
             batch: answer.batch_id,
             jobs: usize::try_from(answer.jobs_created).unwrap_or(0),
             traces: answer.traces_matched.map(|traces| traces as usize),
+            unexamined: answer.traces_unexamined as usize,
         })
     }
 

@@ -25,6 +25,9 @@ struct Heartbeat {
     /// It has stopped working on it.
     #[prost(bool, tag = "3")]
     hands_back: bool,
+    /// The worker is about to write the meta of its output. `ABORTED`: it must not.
+    #[prost(bool, tag = "4")]
+    confirms: bool,
 }
 
 /// Metadata of a worker that can merge blocks of different formats and dedicated columns. Tempo's can't.

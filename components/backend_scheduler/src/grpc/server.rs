@@ -130,6 +130,13 @@ pub async fn answer(scheduler: &Scheduler, request: &SchedulerCall) -> Result<By
         }
         Method::Heartbeat => {
             let beat: Heartbeat = read(&request.message)?;
+            if beat.confirms {
+                let is_own = scheduler
+                    .confirm(&beat.worker_id, &beat.job_id)
+                    .map_err(status)?;
+                let lost = || Status::new(Code::Aborted, "the worker no longer has this job");
+                return is_own.then(Bytes::new).ok_or_else(lost);
+            }
             let heard = match beat.hands_back {
                 true => scheduler.hand_back(&beat.worker_id, &beat.job_id).await,
                 false => scheduler.heartbeat(&beat.worker_id, &beat.job_id),
@@ -166,6 +173,7 @@ async fn submit(scheduler: &Scheduler, request: &SchedulerCall) -> Result<Bytes,
         batch_id: submitted.batch,
         jobs_created: i32::try_from(submitted.jobs).unwrap_or(i32::MAX),
         traces_matched: submitted.traces.map(|traces| traces as u64),
+        traces_unexamined: submitted.unexamined as u64,
     }))
 }
 

@@ -27,6 +27,7 @@ use vivace_storage::Blocklist;
 use self::log::IngestLog;
 use self::steps::Progress;
 use self::waits::Waits;
+use crate::deps::FoundTraces;
 use crate::limits::RETRY_MOST;
 use crate::{
     Criteria, Hiding, LogProgress, RedactionWait, Repeat, SchedulerContext, SchedulerRefusal,
@@ -158,14 +159,7 @@ impl HiddenTraces {
             }
         }
         let found = self.queries.to_redact(tenant, criteria).await;
-        found.map_err(|error| match error {
-            TraceSourceError::Failed(why) | TraceSourceError::Damaged { cause: why, .. } => {
-                SchedulerRefusal::SearchFailed { why }
-            }
-            error => SchedulerRefusal::SearchUnavailable {
-                why: error.to_string(),
-            },
-        })
+        found.map_err(search_refusal)
     }
 
     /// The blocks that queries see, and that no job can be made for yet.
@@ -251,14 +245,22 @@ impl TraceHider for HiddenTraces {
         &'a self,
         tenant: &'a str,
         criteria: &'a Criteria,
-    ) -> LocalBoxFuture<'a, Result<Vec<[u8; 16]>, SchedulerRefusal>> {
+    ) -> LocalBoxFuture<'a, Result<FoundTraces, SchedulerRefusal>> {
         async move {
-            Ok(self
-                .to_redact(tenant, criteria)
-                .await?
-                .iter()
-                .map(|id| id.0)
-                .collect())
+            let mut traces = self.to_redact(tenant, criteria).await?;
+            let nested = self
+                .queries
+                .add_nested_matches(tenant, criteria, &mut traces);
+            let unexamined = nested.await.map_err(search_refusal)?;
+            if unexamined > 0 {
+                tracing::warn!(
+                    tenant,
+                    unexamined,
+                    "a redaction could not examine the maps and lists of some traces"
+                );
+            }
+            let ids = traces.iter().map(|id| id.0).collect();
+            Ok(FoundTraces { ids, unexamined })
         }
         .boxed_local()
     }
@@ -360,5 +362,16 @@ impl TraceHider for HiddenTraces {
 
     fn waits(&self) -> Vec<RedactionWait> {
         self.waits.all()
+    }
+}
+
+fn search_refusal(error: TraceSourceError) -> SchedulerRefusal {
+    match error {
+        TraceSourceError::Failed(why) | TraceSourceError::Damaged { cause: why, .. } => {
+            SchedulerRefusal::SearchFailed { why }
+        }
+        error => SchedulerRefusal::SearchUnavailable {
+            why: error.to_string(),
+        },
     }
 }

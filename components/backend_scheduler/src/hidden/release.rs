@@ -55,6 +55,10 @@ impl HiddenTraces {
 
     /// Stops hiding the traces of a verified redaction.
     async fn release(&self, tenant: &str, stage: RedactionStage<'_>) -> Result<(), Awaited> {
+        // After the release, a process that restarts would not know which marks to remove.
+        if self.queries.truncated().has_pending_removal(tenant) {
+            return Err(Cause::TruncationMarks.because("the object store has not taken it yet"));
+        }
         let is_kafka = matches!(self.log, IngestLog::Kafka(..));
         if is_kafka {
             // Release 0.2 knows no floor. Its live stores keep committed records this long, with those that came up to as long before.

@@ -26,6 +26,7 @@ pub(super) enum Cause {
     UnreadableBlock,
     LiveStores,
     LogFiles,
+    TruncationMarks,
 }
 
 impl Cause {
@@ -39,6 +40,7 @@ impl Cause {
             Self::Verification => "the last check of the blocks",
             Self::UnreadableBlock => "a block that cannot be read",
             Self::LiveStores => "live stores to release the spans",
+            Self::TruncationMarks => "the list of truncated traces to be rewritten",
             Self::LogFiles => "the log files to be overwritten",
         }
     }
@@ -47,7 +49,9 @@ impl Cause {
     fn patience(self) -> Duration {
         match self {
             Self::Kafka | Self::ObjectStore | Self::UnreadableBlock => Duration::ZERO,
-            Self::BlockBuilder | Self::Publication => Duration::from_secs(600),
+            Self::BlockBuilder | Self::Publication | Self::TruncationMarks => {
+                Duration::from_secs(600)
+            }
             Self::Sampler | Self::Verification | Self::LogFiles => Duration::from_secs(3600),
             // It ends by the clock.
             Self::LiveStores => Duration::MAX,

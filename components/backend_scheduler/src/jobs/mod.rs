@@ -35,6 +35,8 @@ pub(crate) struct Job {
     pub failures: u32,
     pub why: String,
     pub failure: FailureKind,
+    /// A worker was allowed to write the meta of the output, and its request may still arrive.
+    pub may_have_output: bool,
     /// It is not done again before this time, in Unix nanoseconds.
     pub again_at: i64,
 }
@@ -102,6 +104,7 @@ impl Job {
             failures: 0,
             why: String::new(),
             failure: FailureKind::Other,
+            may_have_output: false,
             again_at: 0,
         }
     }
@@ -132,14 +135,16 @@ impl Job {
 
     /// Whether it is a compaction that has failed to read an input. It has written no output, so other jobs may take its blocks.
     pub(crate) fn has_failed_to_read(&self) -> bool {
-        self.stage == Stage::Failed && matches!(self.failure, FailureKind::UnreadableInput(_))
+        self.stage == Stage::Failed
+            && matches!(self.failure, FailureKind::UnreadableInput(_))
+            && !self.may_have_output
     }
 
     /// The input of a wide compaction whose rows could not be read. Such a job has written no output.
     pub(crate) fn unreadable_input(&self) -> Option<Uuid> {
         let inputs = self.blocks();
         let is_named = |block: &&Uuid| self.failure == FailureKind::UnreadableInput(**block);
-        let is_wide = self.stage == Stage::Failed && inputs.len() > 2;
+        let is_wide = self.has_failed_to_read() && inputs.len() > 2;
         is_wide.then(|| inputs.iter().find(is_named).copied())?
     }
 

@@ -39,6 +39,10 @@ impl JobSource for CompactorJobs {
         self.0.next()
     }
 
+    fn confirm<'a>(&'a self, job: &'a str) -> LocalBoxFuture<'a, Result<bool, BoxError>> {
+        self.0.confirm(job)
+    }
+
     fn update<'a>(
         &'a self,
         job: &'a str,

@@ -19,6 +19,9 @@ pub trait JobSource {
     /// Waits for a job for some time; None: there was none.
     fn next(&self) -> LocalBoxFuture<'_, Result<Option<Assigned>, BoxError>>;
 
+    /// Returns whether this worker still has a job, and may publish its output.
+    fn confirm<'a>(&'a self, job: &'a str) -> LocalBoxFuture<'a, Result<bool, BoxError>>;
+
     /// Tells how a job has ended. An error: the same may be told again later.
     fn update<'a>(
         &'a self,

@@ -27,6 +27,11 @@ impl JobSource for OwnScheduler {
         .boxed_local()
     }
 
+    fn confirm<'a>(&'a self, job: &'a str) -> LocalBoxFuture<'a, Result<bool, BoxError>> {
+        let asked = self.scheduler.confirm(self.worker.clone(), job.to_owned());
+        async move { Ok(asked.await.ok_or(STOPPING)??) }.boxed_local()
+    }
+
     fn update<'a>(
         &'a self,
         job: &'a str,

@@ -74,6 +74,10 @@ impl JobSource for RemoteScheduler {
         async move { Ok(self.client().await?.next(&self.worker).await?) }.boxed_local()
     }
 
+    fn confirm<'a>(&'a self, job: &'a str) -> LocalBoxFuture<'a, Result<bool, BoxError>> {
+        async move { Ok(self.client().await?.confirm(&self.worker, job).await?) }.boxed_local()
+    }
+
     fn update<'a>(
         &'a self,
         job: &'a str,

@@ -44,6 +44,10 @@ impl JobSource for ReplicaJobs {
         .boxed_local()
     }
 
+    fn confirm<'a>(&'a self, job: &'a str) -> LocalBoxFuture<'a, Result<bool, BoxError>> {
+        self.0.confirm(job)
+    }
+
     fn update<'a>(
         &'a self,
         job: &'a str,

@@ -239,6 +239,69 @@ fn a_pattern_is_redacted_within_its_range_and_stored_as_ids() -> Result {
 }
 
 #[test]
+fn a_pattern_finds_values_inside_maps_and_lists() -> Result {
+    use serde_json::{Value, json};
+    let mut server = start("max_trace_idle: 100ms, max_trace_live: 200ms, max_block_duration: 1s")?;
+    let map = |value: Value| json!({"kvlistValue": {"values": [{"key": "k", "value": value}]}});
+    let list = |value: Value| json!({"arrayValue": {"values": [{"intValue": "7"}, value]}});
+    let (secret, other) = (
+        || json!({"stringValue": SECRET}),
+        json!({"stringValue": "other"}),
+    );
+    let values = [
+        secret(),
+        map(secret()),
+        list(secret()),
+        list(map(list(secret()))),
+        json!({"bytesValue": "aHVudGVyLTE3"}),
+        map(other),
+    ];
+    let send_all = |server: &Server, first: u64| {
+        (first..).zip(&values).try_for_each(|(trace, value)| {
+            let (pairs, now) = (json!([{"key": "body", "value": value}]), unix_nanos().to_string());
+            // With the padding, the block has a sidecar.
+            let padding = String::from_iter((1..4000_u64).map(|n| format!("{:x}", (n * trace).pow(3).wrapping_mul(0x9e37_79b9_7f4a_7c15))));
+            let span = json!({"traceId": format!("{trace:032x}"), "spanId": "0000000000000001", "name": "n", "attributes": pairs, "status": {"message": padding},
+                "events": [{"name": "a"}, {"name": "b", "attributes": pairs}], "startTimeUnixNano": now, "endTimeUnixNano": now});
+            server.post_json(&json!({"resourceSpans": [{"resource": {"attributes": pairs}, "scopeSpans": [{"spans": [span]}]}]}))
+        })
+    };
+    send_all(&server, 1)?;
+    server.wait_for_blocks()?;
+    server.stop(Duration::from_secs(30))?;
+    server
+        .edit_config(|config| config.replace("max_block_duration: 1s", "max_block_duration: 1h"))?;
+    server.launch()?;
+    server.wait_ready()?;
+    send_all(&server, 7)?;
+    wait_for_release(&server)?;
+    for (query, found) in [
+        ("{ resource.body =~ `hunter.*` }", "10 traces"),
+        (
+            "{ event.body =~ `hunter.*` && event:name = `b` }",
+            "10 traces",
+        ),
+        (
+            "{ event.body =~ `hunter.*` && event:name = `a` }",
+            "no trace",
+        ),
+        (
+            "{ span.body =~ `hunter.*` && name =~ `x` || resource.body =~ `other` }",
+            "2 traces",
+        ),
+    ] {
+        let said = redact_at(server.grpc, &["--query", query])?;
+        assert!(said.starts_with(found), "{query}: {said}");
+    }
+    redact_at(
+        server.grpc,
+        &["--query", "{ span.body =~ `hunter.*` }", "--apply"],
+    )?;
+    assert_eq!(search(&server, "{}")?, ["6", "c"]);
+    Ok(())
+}
+
+#[test]
 fn resent_and_late_spans_in_an_open_section_are_redacted() -> Result {
     let mut server = start("max_trace_idle: 100ms, max_trace_live: 200ms, max_block_duration: 1s")?;
     let span = serde_json::json!({"traceId": GONE[0], "spanId": "0000000000000001", "name": SECRET,

@@ -13,8 +13,8 @@ use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, ready};
 use uuid::Uuid;
 use vivace_backend_scheduler::{
-    Config, Criteria, Hiding, LogProgress, RedactionWait, Repeat, Scheduler, SchedulerDeps,
-    SchedulerRefusal, SchedulerStore, TraceHider,
+    Config, Criteria, FoundTraces, Hiding, LogProgress, RedactionWait, Repeat, Scheduler,
+    SchedulerDeps, SchedulerRefusal, SchedulerStore, TraceHider,
 };
 use vivace_block::BlockMeta;
 use vivace_config::blocks::backend_work::BackendScheduler;
@@ -157,9 +157,13 @@ impl TraceHider for World {
         &'a self,
         _: &'a str,
         _: &'a Criteria,
-    ) -> LocalBoxFuture<'a, Result<Vec<[u8; 16]>, SchedulerRefusal>> {
+    ) -> LocalBoxFuture<'a, Result<FoundTraces, SchedulerRefusal>> {
         let ids = 1..=self.matching.get().unwrap() as u128;
-        ready(Ok(ids.map(u128::to_be_bytes).collect())).boxed_local()
+        ready(Ok(FoundTraces {
+            ids: ids.map(u128::to_be_bytes).collect(),
+            unexamined: 0,
+        }))
+        .boxed_local()
     }
 
     fn hide<'a>(

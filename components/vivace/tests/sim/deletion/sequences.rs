@@ -12,12 +12,22 @@ use super::deployment::{Mode, Setup};
 use super::oracle;
 use super::scan::{Medium, markers_in};
 use super::world::{HOUR, MINUTE, SECOND, World, get};
+use crate::cluster_clients::FRONTEND;
 use crate::common::{Result, hex};
 use crate::sampling::books::PLAIN;
 
 /// Tells a story in worlds of these modes, and then holds them against GONE.
 fn tell(modes: &[Mode], block_retention: Duration, story: impl Fn(&World) -> Result) -> Result {
-    for seed in seeds(modes.len() as u64) {
+    tell_with(seeds(modes.len() as u64), modes, block_retention, story)
+}
+
+fn tell_with(
+    seeds: impl Iterator<Item = u64>,
+    modes: &[Mode],
+    block_retention: Duration,
+    story: impl Fn(&World) -> Result,
+) -> Result {
+    for seed in seeds {
         let setup = Setup {
             mode: modes[seed as usize % modes.len()],
             is_sampled: false,
@@ -161,6 +171,45 @@ fn a_block_expires_while_it_is_rewritten() -> Result {
         wait_for(world, "the deletion", || {
             Ok(!bucket.objects().keys().any(|key| key.starts_with(&folder)))
         })
+    })
+}
+
+#[test]
+fn a_worker_that_outlives_its_merge_does_not_undo_a_redaction() -> Result {
+    // These worlds have two shards, and so two workers.
+    let seeds = seeds(2).map(|seed| if seed % 5 == 4 { seed } else { seed * 5 + 4 });
+    tell_with(seeds, &[Mode::OneProcess], 336 * HOUR, |world| {
+        let (cluster, bucket) = (world.cluster(), &world.cluster().bucket);
+        let ((secret, _), (_, other)) = (store(world, 2)?, store(world, 1)?);
+        // The merge stalls before or during the write of its meta, and its second attempt cannot read an input.
+        let stalled = [keys::DATA, keys::FRESH_META][cluster.sim.seed() as usize % 2];
+        bucket.inject(Fault::new(
+            Operation::Put,
+            stalled,
+            Effect::Late(12 * MINUTE),
+            1,
+        ));
+        cluster.configure("  provider: {redaction", "  work: {dead_job_timeout: 1m}\n  provider: {compaction: {min_input_blocks: 2, max_input_blocks: 2}, redaction");
+        cluster.kill(&cluster.members[0]);
+        cluster.start(&cluster.members[0]);
+        let wait_for_job = |text: &str| {
+            wait_for(world, text, || {
+                let page = get(FRONTEND, PLAIN, "/status/backendscheduler".to_owned());
+                let (.., page) = world.base.call(async move { Ok(page.await) })?;
+                Ok(String::from_utf8_lossy(&page).contains(text))
+            })
+        };
+        wait_for_job("no update from the worker")?;
+        bucket.inject(Fault::new(
+            Operation::Get,
+            &(other.clone() + keys::DATA),
+            Effect::Denied,
+            1,
+        ));
+        wait_for_job(other.split('/').nth(1).ok_or("no block ID")?)?;
+        world.redact(&[secret])?;
+        world.base.go_on(12 * MINUTE)?;
+        world.look(3)
     })
 }
 
