@@ -6,6 +6,7 @@
 soak_parts='
 explorer      all tests in a browser, also those of looks and speed
 cluster       a large cluster in one trouble after the other
+parity        one process, three replicas and the microservices answer generated requests alike
 upgrade       rolling upgrades from the last release and rollbacks, of microservices and of three replicas
 processes     the other ignored tests with real processes: rolling restarts, brokers that go away, an incident
 measurements  all ignored tests that no other part has: a simulated month, the bias of sampling, timings
@@ -27,7 +28,7 @@ timed_parts=(brokers crashes deletion sampling seeds properties fuzz)
 part_minutes_max=45
 total_minutes_max=220
 # The release that clusters are upgraded from.
-earlier_release=3b4c8e4a
+earlier_release=48818a7b
 # More than any test takes in one round.
 seeds_between_rounds=100000
 
@@ -35,7 +36,7 @@ seeds_between_rounds=100000
 of_deletion='binary_id(=vivace::sim) & test(/^deletion::/)'
 of_sampling='(package(=vivace) & test(/^sampling/)) | package(vivace-sampl*)'
 of_crashes="(package(=vivace) | test(/^crashes::/)) - ($of_deletion) - ($of_sampling)"
-of_cluster='test(/^cluster_soak::/) - test(/^cluster_soak::(brokers|upgrade)::/)'
+of_cluster='test(/^cluster_soak::/) - test(/^cluster_soak::(brokers|parity|upgrade)::/)'
 of_processes='(binary_id(=vivace::it) | package(=vivace-kafka) | package(=vivace-ring)) - test(/^cluster_soak::/)'
 of_peers='(package(=vivace-metrics-generator-io) & test(/newer_release|as_prometheus_does_it/)) | (package(=vivace-sampling) & test(/^collector::/))'
 fixture_writers='test(/::(record|write_fixture)$/)'
@@ -121,6 +122,7 @@ soak_fuzz() {
 
 soak_cluster() { ignored_tests "$of_cluster" --no-capture; }
 soak_brokers() { ignored_tests 'test(/^cluster_soak::brokers::/)' --no-capture; }
+soak_parity() { ignored_tests 'test(/^cluster_soak::parity::/)' --no-capture; }
 soak_processes() { ignored_tests "$of_processes" --no-capture; }
 soak_measurements() {
   ignored_tests "not (test(/^cluster_soak::/) | ($of_processes) | ($of_peers) | $fixture_writers)" \

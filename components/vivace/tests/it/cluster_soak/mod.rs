@@ -1,9 +1,10 @@
 //! A larger cluster under load, with one trouble after the other: what was acknowledged is found at once, whole and once, or the answer says
 //! that it can't be told. Prints how long each trouble was felt.
 //!
-//! `brokers` and `upgrade` are further long runs. Each is a part of `./test.sh soak`.
+//! `brokers`, `parity` and `upgrade` are further long runs. Each is a part of `./test.sh soak`.
 
 mod brokers;
+mod parity;
 mod steady;
 mod upgrade;
 
