@@ -219,7 +219,7 @@ async fn drive<S>(
                 continue;
             }
             let now = Instant::now();
-            let retires = activity.is_evicted.get() || retire_at.is_some_and(|at| now >= at);
+            let retires = activity.evicted_at.get().is_some() || retire_at.is_some_and(|at| now >= at);
             if farewell.is_none() && retires {
                 farewell = Some(now);
                 cut_at = options.max_age_grace.map(|grace| now + grace);

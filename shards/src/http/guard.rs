@@ -65,8 +65,8 @@ enum Next {
 /// Shared by the socket, the requests and the driver of one connection.
 #[derive(Debug)]
 pub(crate) struct Activity {
-    /// Its shard has too many connections, and this one is to close.
-    pub(super) is_evicted: Cell<bool>,
+    /// Since when it is to close because its shard has too many connections.
+    pub(super) evicted_at: Cell<Option<Instant>>,
     has_tls: bool,
     /// The read buffer that it keeps while it is idle.
     read_buffer_bytes: Cell<usize>,
@@ -94,7 +94,7 @@ pub(crate) struct Activity {
 impl Activity {
     pub(crate) fn new(has_tls: bool) -> Rc<Self> {
         Rc::new(Self {
-            is_evicted: Cell::new(false),
+            evicted_at: Cell::new(None),
             has_tls,
             read_buffer_bytes: Cell::new(0),
             read: Cell::new(0),
@@ -160,7 +160,7 @@ impl Activity {
         }
     }
 
-    fn is_h2(&self) -> bool {
+    pub(super) fn is_h2(&self) -> bool {
         // No HTTP/1 method starts like this.
         self.preface.get().0 == *b"PRI"
     }

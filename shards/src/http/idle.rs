@@ -13,11 +13,14 @@ use vivace_sort::ColdSort;
 use super::guard::Activity;
 use super::options::{DEFAULT_MAX_CONNECTIONS, ServerOptions};
 use crate::memory::{self, Charge, Kind};
-use crate::time::sleep;
+use crate::time::{Instant, sleep};
 use crate::{Class, context, shard_count, spawn};
 
 /// A connection that was used more recently may be about to send, or to flush its response.
 const MIN_IDLE: Duration = Duration::from_secs(1);
+
+/// For how long an HTTP/2 client may take to acknowledge the GOAWAY. Calls that it has sent by then are served.
+const GOAWAY_GRACE: Duration = Duration::from_secs(1);
 
 /// How often idle connections are looked for while the shard is above its ceiling.
 const SEARCH_INTERVAL: Duration = Duration::from_millis(50);
@@ -68,11 +71,13 @@ impl ShardConnections {
         poll_fn(|context| {
             // An evicted connection sends its GOAWAY here, and serves a request that has just arrived.
             let poll = connection.as_mut().poll(context);
-            if activity.is_evicted.take() && activity.idle_time() >= MIN_IDLE {
+            let evicted_at = activity.evicted_at.get();
+            let is_over = |at: Instant| !activity.is_h2() || at.elapsed() >= GOAWAY_GRACE;
+            if evicted_at.is_some_and(is_over) && activity.idle_time() >= MIN_IDLE {
                 return Poll::Ready(false);
             }
             entry.resize(activity.memory_bytes());
-            poll.map(|()| true)
+            poll.map(|()| evicted_at.is_none())
         })
         .await
     }
@@ -88,7 +93,7 @@ impl ShardConnections {
             && let Some((_, (activity, waker))) = idle.pop()
         {
             (bytes, count) = (bytes.saturating_sub(activity.memory_bytes()), count - 1);
-            activity.is_evicted.set(true);
+            activity.evicted_at.update(|at| at.or(Some(Instant::now())));
             waker.wake_by_ref();
         }
     }

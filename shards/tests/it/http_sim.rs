@@ -228,3 +228,33 @@ fn the_longest_idle_connections_are_closed_at_their_ceiling() {
     });
     assert_eq!(ended.unwrap(), Ended::Finished);
 }
+
+#[test]
+fn a_call_that_crosses_the_goaway_of_an_eviction_is_served() {
+    let ended = Sim::new(1).memory_limit(128 << 10).run(|| async {
+        let _server = spawn(Class::Ingest, server(shutdown::signal()));
+        sleep(Duration::from_millis(1)).await;
+        let mut stream = TcpStream::connect(ADDRESS.parse()?).await?;
+        stream
+            .write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0")
+            .await?;
+        let began = Instant::now();
+        let (headers, goaway) = (1, 7);
+        loop {
+            let mut head = [0; 9];
+            stream.read_exact(&mut head).await?;
+            stream.read_exact(&mut vec![0; head[2].into()]).await?;
+            if head[3] == goaway {
+                sleep(Duration::from_millis(300)).await;
+                // GET http:/, on stream 1.
+                stream
+                    .write_all(b"\0\0\x03\x01\x05\0\0\0\x01\x82\x86\x84")
+                    .await?;
+            } else if head[3] == headers {
+                assert_eq!(began.elapsed().as_secs(), 1);
+                return Ok(());
+            }
+        }
+    });
+    assert_eq!(ended.unwrap(), Ended::Finished);
+}
