@@ -2,9 +2,11 @@
 
 use vivace_protocol::internal::Partial;
 use vivace_protocol::internal::limits::MESSAGE_BYTES;
-use vivace_shards::memory::{Charge, Kind, charge};
+use vivace_shards::memory::{self, Charge, Kind, charge, try_charge};
 
-use crate::{QuerierError, TraceSourceError, block_error};
+use crate::{QuerierError, TraceSourceError, no_memory};
+
+const BYTES_ON_THE_SHARD: usize = 1 << 20;
 
 /// What a job has found, and the memory that it takes on the shard which has found it.
 pub struct JobAnswer {
@@ -12,14 +14,16 @@ pub struct JobAnswer {
     pub memory: FoundMemory,
 }
 
-/// Charges the two copies that encoding makes, as far as they exceed the size of other messages.
-pub fn reserve_for_encoding(partial: &Partial) -> Result<FoundMemory, TraceSourceError> {
-    let excess = partial.memory_bytes().saturating_sub(MESSAGE_BYTES);
-    let mut memory = FoundMemory::default();
-    memory
-        .is_now(2 * excess)
-        .map_err(|error| block_error(&error))?;
-    Ok(memory)
+/// Charges the two copies that encoding makes. A result that fits into any message is sent even if they do not fit on an idle server.
+pub fn reserve_for_encoding(partial: &Partial) -> Result<Option<Charge>, TraceSourceError> {
+    let bytes = partial.memory_bytes();
+    match try_charge(2 * bytes as u64, Kind::Query) {
+        Err(_) if bytes <= BYTES_ON_THE_SHARD => Ok(None),
+        Err(_) if bytes <= MESSAGE_BYTES && bytes as u64 > memory::limit() / 6 => Ok(None),
+        copies => copies
+            .map(Some)
+            .map_err(|over| no_memory("the query results", over)),
+    }
 }
 
 /// Charges what was found on this shard. Dropping it gives the memory back.
@@ -55,7 +59,6 @@ pub async fn offload_if_large<T: Send + 'static>(
     bytes: usize,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, TraceSourceError> {
-    const BYTES_ON_THE_SHARD: usize = 1 << 20;
     if bytes <= BYTES_ON_THE_SHARD {
         return Ok(work());
     }

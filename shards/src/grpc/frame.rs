@@ -3,7 +3,7 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use super::status::{Code, Status};
-use crate::http::{ChargedBuf, Refused, compression::Encoding};
+use crate::http::{ChargedBuf, Refused, charged_bytes, compression::Encoding};
 use crate::limits::PEER_MESSAGE_BYTES;
 use crate::memory::Kind;
 
@@ -11,6 +11,9 @@ use crate::memory::Kind;
 pub(super) const HEADER_BYTES: usize = 5;
 /// Messages smaller than this are sent as they are, even on a compressed call.
 const COMPRESS_FROM: usize = 256;
+
+/// Larger messages are charged until they are sent.
+const CHARGED_FROM: usize = 4 << 20;
 
 /// A message as it came in.
 #[derive(Debug, PartialEq, Eq)]
@@ -205,6 +208,10 @@ pub(super) async fn encode(message: Bytes, how: Outgoing) -> Result<Bytes, Statu
     out.put_u8(u8::from(compressed));
     out.put_u32(length);
     out.put(payload);
+    if out.len() > CHARGED_FROM {
+        let charge = crate::memory::charge(out.len() as u64, Kind::Connection);
+        return Ok(charged_bytes(out.into(), charge));
+    }
     Ok(out.freeze())
 }
 
