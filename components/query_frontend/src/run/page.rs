@@ -41,6 +41,8 @@ pub struct Page {
     known_until: Option<SortPosition>,
     /// Traces that came after those of the page were found by a part that stands here.
     passed: Option<SortPosition>,
+    /// Parts that were taken to be evaluated whole.
+    completed: usize,
 }
 
 /// The first of two places, where there is one.
@@ -61,6 +63,7 @@ impl Page {
             most_parts: limit.saturating_mul(2).saturating_add(PARTS_MORE),
             known_until: None,
             passed: None,
+            completed: 0,
         }
     }
 
@@ -149,9 +152,11 @@ impl Page {
         let mut by_tenant: BTreeMap<usize, Vec<(SortPosition, TraceResult)>> = BTreeMap::new();
         let mut taken = HashSet::new();
         let mut end = self.end();
+        // Where many parts have turned out to be late ones, the batches grow.
+        let batch = self.completed.saturating_sub(self.limit);
         while taken.len() < most
             && let Some(next) = self.parts.first_entry()
-            && end.is_none_or(|end| next.key().0 <= end)
+            && (end.is_none_or(|end| next.key().0 <= end) || (1..batch).contains(&taken.len()))
             && Some(next.key().0.nanos) > newest
         {
             let ((place, tenant), part) = next.remove_entry();
@@ -163,6 +168,7 @@ impl Page {
                 end = self.end();
             }
         }
+        self.completed += taken.len();
         by_tenant.into_iter().collect()
     }
 
