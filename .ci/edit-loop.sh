@@ -24,6 +24,7 @@ run_only() {
     case "$1:${2:+given}" in
       -p:given | --package:given) packages+=("$2") && shift ;;
       --test:given) targets+=(--test "$2") && shift ;;
+      --lib:*) targets+=(--lib) ;;
       --:*) shift && break ;;
       -*) fail "$1 is unknown or lacks its value. Expected: ./test.sh only [-p CRATE]... [--test it] [NAME]... [-- OPTION...]" ;;
       *) names+=("$1") ;;
