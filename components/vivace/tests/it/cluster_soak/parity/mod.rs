@@ -148,7 +148,7 @@ fn compare(phase: &str, all: &[Deployment], targets: &[String]) -> Result<usize>
 }
 
 #[test]
-#[ignore = "part of the soak"]
+#[ignore = "starts three deployments: ./test.sh soak parity"]
 fn all_deployments_give_the_same_answers() -> Result {
     let (s3, memcached) = (free_address()?, free_port()?);
     let (Some(stores), Some(kafka), Some(_cache)) = (
