@@ -102,6 +102,8 @@ export function metricsQuery(query: string, condition: string, metrics: string):
   return `${narrow(spans, condition)} | ${metrics} ${hints}`.trim()
 }
 
+export const isFilter = (spans: string): boolean => /^\{[^{}]*\}$/.test(mask(spans))
+
 export const isPipeline = (spans: string): boolean => mask(spans).replaceAll('||', '').includes('|')
 
 /** Reads `{ a } && { b } | { b }`, which has the spans `b` of the traces that have an `a`, and `{ a } && {}`. */
@@ -214,8 +216,7 @@ export function withAnywhere(query: string, condition: string): string {
   const { spans, hints } = splitQuery(query)
   const { others = [], own = spans } = splitAnywhere(spans) ?? {}
   const filters = [...new Set([...others, `{ ${condition} }`])]
-  const isFilter = /^\{[^{}]*\}$/.test(mask(own))
-  return `${isFilter ? joinAnywhere(filters, own) : `${joinAnywhere(filters, '{}')} | ${own}`} ${hints}`.trim()
+  return `${isFilter(own) ? joinAnywhere(filters, own) : `${joinAnywhere(filters, '{}')} | ${own}`} ${hints}`.trim()
 }
 
 const OPPOSITE: Record<string, string> = {

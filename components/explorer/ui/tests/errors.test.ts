@@ -1,10 +1,12 @@
 // Errors grouped by exception type and message.
 import { expect, test } from 'vitest'
+import { KIND, type Span } from '../dev/otlp.mjs'
 import { expectAccessible, MINUTE, span, texts, useSpans, windowAt } from './fixture'
 
 const USUAL = windowAt(0)
 const FLOOD = windowAt(1)
 const UNTYPED = windowAt(2)
+const NESTED = windowAt(3)
 
 const thrown = (start: number, type: string, message: string, service = 'api') =>
   span(start, {
@@ -17,7 +19,51 @@ const thrown = (start: number, type: string, message: string, service = 'api') =
   })
 const times = <T>(length: number, make: (i: number) => T) => Array.from({ length }, (_, i) => make(i))
 
+/** A trace in which each span is the child of the one before it. */
+const chain = (...levels: Partial<Span>[]): Span[] =>
+  levels.reduce<Span[]>((spans, more) => {
+    const parent = spans.at(-1)
+    return [
+      ...spans,
+      span(NESTED + MINUTE, {
+        ...(parent && { traceId: parent.traceId, parentSpanId: parent.spanId }),
+        ms: 10 - spans.length,
+        ...more,
+      }),
+    ]
+  }, [])
+const failing = (name: string, kind: number): Partial<Span> => ({ name, kind, error: name })
+const post = (attributes: Span['attributes'] = {}): Partial<Span> => ({
+  name: 'POST',
+  kind: KIND.client,
+  error: '',
+  attributes,
+})
+const local = (port: number, code: number) =>
+  post({ 'server.address': 'localhost', 'server.port': port, 'http.response.status_code': code })
+
 const open = useSpans(() => [
+  ...times(6, () =>
+    chain(
+      local(81, 500),
+      failing('handler', KIND.server),
+      { kind: KIND.internal },
+      failing('pool', KIND.client),
+    ),
+  ).flat(),
+  ...times(5, () =>
+    chain(
+      failing('order', KIND.server),
+      { kind: KIND.producer },
+      failing('consume', KIND.consumer),
+      {},
+      failing('mail', KIND.client),
+    ),
+  ).flat(),
+  ...times(4, () => chain(local(82, 503))).flat(),
+  ...times(3, () => chain(post({ 'net.peer.name': 'old', 'rpc.grpc.status_code': 14 }))).flat(),
+  ...times(2, () => chain(post())).flat(),
+  { ...thrown(NESTED + MINUTE, 'Closed', 'early'), ...local(82, 503) },
   ...times(30, (i) =>
     thrown(
       USUAL + 4 * MINUTE + 1 + i * 1000,
@@ -110,4 +156,31 @@ test('errors with thousands of messages are counted fully and do not hide rare o
   await texts(page.locator('[data-label=Count]')).toEqual(['1,150', '1,100', '3', '2', '1', '1'])
   await page.getByRole('button', { name: 'and 2 more' }).click()
   await texts(page.locator('tr', { hasText: 'Busy' }).locator('.services a')).toHaveLength(12)
+})
+
+test('failures pass through spans that succeed but not through queues, and calls are told apart', async () => {
+  const page = await open('errors', NESTED)
+  const echo = (text: string): string => `${text} api passes on the error of a span below it`
+  await texts(page.locator('.error-message')).toEqual([
+    'pool api',
+    'mail api',
+    'order api',
+    'POST → localhost:82 HTTP 503 api',
+    'POST → old gRPC status 14 api',
+    'POST (no message) api',
+    'Closed early api',
+    ...['POST → localhost:81 HTTP 500', 'handler', 'consume'].map(echo),
+  ])
+  await texts(page.locator('[data-label=Count]')).toEqual([...'6554321665'])
+  await page.locator('tr', { hasText: 'HTTP 500' }).getByRole('link', { name: /ago/ }).click()
+  await texts(page.locator('#span-details header .error-text')).toEqual(['Failed with HTTP 500'])
+  await texts(page.locator('.row .status-code')).toEqual(['500'])
+  await page.getByRole('button', { name: 'Hide wrappers' }).click()
+  await texts(page.locator('.row[aria-level="3"] .label')).toEqual([expect.stringContaining('pool')])
+
+  const overview = await open('overview', NESTED)
+  await texts(overview.locator('li', { hasText: 'passed on' }).locator('a:first-child')).toEqual([
+    'handler',
+    'consume',
+  ])
 })

@@ -58,7 +58,56 @@ const shop = (): Span[] =>
     ]
   }).flat()
 
+const STOPS = windowAt(6)
+
+/** For the last three minutes, `web` has a new endpoint, three services are silent, and `ads` is not called. */
+const stops = (): Span[] =>
+  Array.from({ length: 300 }, (_, i) => {
+    const [start, isLate] = [STOPS + 1000 + i * 2000, i >= 210]
+    const root = span(start, {
+      service: 'web',
+      name: isLate && i % 2 ? 'GET /export' : 'GET /',
+      kind: KIND.server,
+    })
+    const child = (
+      { traceId, spanId }: Span,
+      service: string,
+      name: string,
+      kind: number,
+      attributes = {},
+    ): Span =>
+      span(start, {
+        traceId,
+        parentSpanId: spanId,
+        service,
+        name,
+        kind,
+        attributes,
+        resource: { 'service.instance.id': `${service}-${i % 2}` },
+      })
+    const queue = { 'messaging.destination.name': 'orders' }
+    const database = { 'db.system.name': 'postgresql', 'server.address': 'localhost', 'db.namespace': 'shop' }
+    const sent = child(root, 'web', 'send', KIND.producer, queue)
+    const call = child(root, 'web', 'GET', KIND.client, { 'server.address': 'stock' })
+    const ads = child(root, 'web', 'GET', KIND.client, { 'server.address': 'ads' })
+    const early = [
+      child(sent, 'notifier', 'process', KIND.consumer),
+      span(start, { service: 'linked', kind: KIND.consumer, attributes: queue }),
+      child(call, 'stock', 'GET', KIND.server),
+    ]
+    return [
+      root,
+      sent,
+      call,
+      ...['SELECT', 'pg-pool.connect'].map((name) => child(root, 'web', name, KIND.client, database)),
+      span(start, { service: 'notifier', name: 'tcp.connect' }),
+      ...(isLate ? [] : early),
+      ...(i < 200 ? [ads, child(ads, 'ads', 'GET', KIND.server)] : []),
+    ]
+  }).flat()
+
 const open = useSpans(() => [
+  ...stops(),
   ...shop(),
   span(Date.now() - 1000, { name: 'first', ms: 9000 }),
   ...rollback(),
@@ -120,8 +169,8 @@ test('each service has the rate, errors and duration of its requests, and a page
   await texts(page.locator('.error-message')).toEqual([
     'deadlock a/b',
     'timeout a/b',
-    'GET (no message) unknown_service:node passes on the error of a child span',
-    'work HTTP 502 unknown_service:node passes on the error of a child span',
+    'GET (no message) unknown_service:node passes on the error of a span below it',
+    'work HTTP 502 unknown_service:node passes on the error of a span below it',
   ])
 })
 
@@ -279,4 +328,32 @@ test('sampling weights count, and counts are rounded', async () => {
   await texts(page.getByRole('list', { name: 'Failing operations' }).locator('b')).toEqual(['≈ 3'])
   await page.getByRole('link', { name: 'Group by message' }).click()
   await texts(page.locator('[data-label=Count]')).toEqual(['≈ 3'])
+})
+
+test('new endpoints and silent services are marked, and a service lists its instances', async () => {
+  const page = await open('overview', STOPS)
+  const rows = (name: string) => page.getByRole('region', { name }).locator('td:first-child')
+  await texts(page.locator('.notice', { hasText: 'still sent by web' }).getByRole('link')).toEqual([
+    'linked',
+    'notifier',
+    'stock',
+  ])
+  await texts(rows('Services').locator('.badge')).toHaveLength(3)
+  await texts(rows('Endpoints').filter({ hasText: /new|connect/ })).toEqual([
+    expect.stringMatching(/^GET \/export web new since/),
+  ])
+  await rows('Services').getByRole('link', { name: 'stock' }).click()
+  await texts(rows('Instances')).toEqual(['stock-0', 'stock-1'])
+  await page.getByText('still sent by web').waitFor()
+  await expectAccessible(page)
+})
+
+test('a cause leads to its database, where waits for a connection are no calls', async () => {
+  const page = await open('map', STOPS, { node: 'peer:postgresql localhost' })
+  const region = (name: string) => page.getByRole('region', { name })
+  await texts(region('Statements').locator('.code')).toEqual(['SELECT'])
+  await texts(region('Connection waits').locator('.code')).toEqual(['pg-pool.connect'])
+  await texts(region('Connections').locator('tbody tr')).toEqual([
+    expect.stringContaining('web shop on localhost postgresql database 0.5/s'),
+  ])
 })

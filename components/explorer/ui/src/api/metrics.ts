@@ -114,7 +114,7 @@ const readLiterals = (labels: OtlpAttribute[] = []): Labels =>
       const text = valueText(value)
       return [
         key,
-        value?.stringValue === undefined || /^(status|kind|duration|traceDuration)$/.test(key)
+        value?.stringValue === undefined || /^(parent:)?(status|kind|duration|traceDuration)$/.test(key)
           ? text
           : quote(text),
       ]

@@ -12,10 +12,11 @@ import { template, templatePattern } from './template'
 export const TYPE = 'event.exception.type'
 export const MESSAGE = 'event.exception.message'
 export const STATUS = 'statusMessage'
-const OPERATION = ['resource.service.name', 'name']
+export const THROWN: string = `(${TYPE} != "" || ${MESSAGE} != "")`
+export const OPERATION: string[] = ['resource.service.name', 'name']
 /** Series of the first response. If there are fewer, no other query is needed. */
 const FIRST_PAGE = 1000
-const PAGE = 5000
+export const PAGE = 5000
 const ROUNDS = 4
 /** With so many messages, a template is worth a query of its own. */
 const FLOOD = 20
@@ -29,11 +30,14 @@ export interface Failures {
 }
 
 /** The `limit` largest groups of the failed spans that meet a condition. */
-type Count = (condition: string, by: string[], limit: number) => Promise<Value[]>
+export type Count = (condition: string, by: string[], limit: number) => Promise<Value[]>
 
 /** The server names a missing attribute `nil`, or leaves its label out. */
 export const label = (labels: Labels, key: string): string =>
   labels[key] === 'nil' ? '' : (labels[key] ?? '')
+
+export const hasException = (labels: Labels): boolean =>
+  Boolean(label(labels, TYPE) || label(labels, MESSAGE))
 
 /** A template with many messages. */
 interface Flood {
@@ -83,29 +87,33 @@ async function countByTemplate(
   return { values: pages.flat(), incomplete: pages.some(({ length }) => length >= PAGE) }
 }
 
-/** Counts by status message, less some of their spans. */
-function subtract(all: Value[], some: Value[]): Value[] {
-  const keyOf = ({ labels }: Value): string =>
-    `${groupKey(labels, OPERATION)}\0${templatePattern(template(label(labels, STATUS)))}`
+const statusKey = ({ labels }: Value): string =>
+  `${groupKey(labels, OPERATION)}\0${templatePattern(template(label(labels, STATUS)))}`
+
+/** Counts, less some of their spans. */
+export function subtract(all: Value[], some: Value[], keyOf: (one: Value) => string): Value[] {
   const rest = new Map<string, Value>()
   for (const one of [...all, ...some.map((other) => ({ ...other, value: -other.value }))]) {
     const key = keyOf(one)
-    rest.set(key, { ...one, value: (rest.get(key)?.value ?? 0) + one.value })
+    rest.set(key, { ...(rest.get(key) ?? one), value: (rest.get(key)?.value ?? 0) + one.value })
   }
   // Sums of weights leave rounding errors.
   return [...rest.values()].filter(({ value }) => value >= 0.5)
 }
 
-export async function countFailures(query: string, range: Range, signal: AbortSignal): Promise<Failures> {
-  const count: Count = async (condition, by, limit) => {
+export const counter =
+  (query: string, range: Range, signal: AbortSignal): Count =>
+  async (condition, by, limit) => {
     const failed = allOf('status = error', NO_WRITER, condition)
     const counting = metricsQuery(query, failed, `count_over_time()${byClause(by)} | topk(${limit})`)
     return (await instantQuery(counting, range, signal)).filter(({ value }) => value > 0)
   }
+
+export async function countFailures(count: Count): Promise<Failures> {
   const first = await count('', [...OPERATION, STATUS, TYPE, MESSAGE], FIRST_PAGE)
   if (first.length < FIRST_PAGE) return { values: first, byTemplate: false, incomplete: false }
   const [exceptions, statuses] = await Promise.all([
-    countByTemplate(count, `(${TYPE} != "" || ${MESSAGE} != "")`, MESSAGE, first),
+    countByTemplate(count, THROWN, MESSAGE, first),
     countByTemplate(count, '', STATUS, first),
   ])
   // TraceQL cannot select spans without an exception. Counted without its message, one that has no type looks like none.
@@ -114,7 +122,7 @@ export async function countFailures(query: string, range: Range, signal: AbortSi
     ? (await countByTemplate(count, `${MESSAGE} != ""`, STATUS, first)).values.filter(lacksType)
     : []
   return {
-    values: [...exceptions.values, ...subtract(statuses.values.filter(lacksType), untyped)],
+    values: [...exceptions.values, ...subtract(statuses.values.filter(lacksType), untyped, statusKey)],
     byTemplate: true,
     incomplete: exceptions.incomplete || statuses.incomplete,
   }

@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest'
-import { NO_WRITER } from '../semconv/writers'
-import { echoQuery, groupErrors } from './groups'
+import { ECHOES, echoQuery, groupErrors } from './groups'
 import { template, templatePattern } from './template'
 
 const shown = (parts: ReturnType<typeof template>) =>
@@ -72,10 +71,8 @@ test('errors that only pass on those of a child come last, however many they are
     [85, false],
     [340, true],
   ])
-  expect(echoQuery('{ .a = 1 } with(x=1)')).toBe(
-    `{ status = error && ${NO_WRITER} } < { .a = 1 && status = error } with(x=1)`,
-  )
-  expect(echoQuery('{} | count() > 1')).toBe(`{ status = error && ${NO_WRITER} } < { status = error }`)
+  expect(echoQuery('{ .a = 1 } with(x=1)')).toBe(`${ECHOES} | { .a = 1 } with(x=1)`)
+  expect(echoQuery('{} | count() > 1')).toBe(ECHOES)
 })
 
 test('of messages that stand for their templates nothing is unmasked', () => {
@@ -85,4 +82,13 @@ test('of messages that stand for their templates nothing is unmasked', () => {
 test('services are ordered by all their messages together', () => {
   const values = [failed('a', 3, 'order 1'), failed('b', 2, 'order 2'), failed('b', 2, 'order 3')]
   expect(groupErrors(values, false)[0]!.services).toEqual(['b', 'a'])
+})
+
+test('an exception without a type shows a status message that says more', () => {
+  const values = [
+    failed('a', 3, 'timeout', '', 'error occurred'),
+    failed('a', 2, 'full', '', 'disk full'),
+    failed('a', 1, 'x', 'Gone', 'y'),
+  ]
+  expect(groupErrors(values, false).map(({ status }) => status)).toEqual(['timeout', '', ''])
 })

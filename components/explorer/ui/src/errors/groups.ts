@@ -1,11 +1,13 @@
 import { byClause, rangeQuery, sum, type Chart, type Labels, type Series, type Value } from '../api/metrics'
-import { isPipeline, metricsQuery, narrow, spansQuery, splitAnywhere, splitQuery } from '../query'
+import { isFilter, metricsQuery, spansQuery, splitAnywhere, splitQuery } from '../query'
 import type { Range } from '../range'
+import { codeText } from '../semconv/codes'
 import { ofSpan } from '../semconv/conditions'
 import { HTTP_STATUS, RPC_STATUS } from '../semconv/table'
 import { NO_WRITER } from '../semconv/writers'
-import { anyOf, quote } from '../traceql'
-import { countFailures, label, MESSAGE, STATUS, TYPE } from './count'
+import { allOf, anyOf, quote } from '../traceql'
+import { CALL, CODE, NO_CALL, PEER, splitCalls } from './calls'
+import { counter, countFailures, hasException, label, MESSAGE, STATUS, TYPE, type Failures } from './count'
 import { commonTemplate, template, templatePattern, type Part } from './template'
 
 /** Operations that one query names: more would exceed the URL limit of common proxies. */
@@ -24,12 +26,17 @@ export interface ErrorGroup {
   parts: Part[]
   /** Set for spans without any message, which are grouped by operation. */
   operation: string | undefined
+  /** Of calls without a message: `HTTP 503`, and who answered so. Else empty. */
+  code: string
+  peer: string
+  /** The most frequent status message, if it adds to an exception that lacks a type or a message. */
+  status: string
   /** Those that have it most often first. */
   services: string[]
   /** Conditions for the operations that have it most often. */
   operations: string[]
   count: number
-  /** Its spans have a failed child, whose error they pass on. */
+  /** Its spans have a failed descendant, whose error they pass on. */
   isEcho: boolean
 }
 
@@ -39,8 +46,6 @@ export interface ErrorGroups {
   incomplete: boolean
 }
 
-const hasException = (labels: Labels): boolean => Boolean(label(labels, TYPE) || label(labels, MESSAGE))
-
 function conditionOf(labels: Labels, parts: Part[]): string {
   const type = label(labels, TYPE)
   const text = parts.map((part) => part.text).join('')
@@ -48,7 +53,11 @@ function conditionOf(labels: Labels, parts: Part[]): string {
     ? `=~ ${quote(templatePattern(parts))}`
     : `= ${quote(text)}`
   if (!hasException(labels))
-    return `statusMessage ${comparison}${text ? '' : ` && name = ${quote(labels['name'] ?? '')}`}`
+    return allOf(
+      `statusMessage ${comparison}`,
+      text ? '' : `name = ${quote(labels['name'] ?? '')}`,
+      label(labels, CALL),
+    )
   return `${TYPE} = ${(labels[TYPE] ?? 'nil') === 'nil' ? 'nil' : quote(type)} && ${MESSAGE} ${(labels[MESSAGE] ?? 'nil') === 'nil' ? '= nil' : comparison}`
 }
 
@@ -61,6 +70,11 @@ function mostFrequent(values: Value[], keyOf: (value: Value) => string): string[
   return [...counts].sort((a, b) => b[1] - a[1]).map(([key]) => key)
 }
 
+function addedStatus({ labels }: Value): string {
+  const [type, message, status] = [label(labels, TYPE), label(labels, MESSAGE), label(labels, STATUS)]
+  return Boolean(type) !== Boolean(message) && !(type + message).includes(status) ? status : ''
+}
+
 function templateOf({ labels }: Value): { key: string; parts: Part[] } {
   const parts = template(label(labels, hasException(labels) ? MESSAGE : STATUS))
   return { key: conditionOf(labels, parts), parts }
@@ -68,7 +82,7 @@ function templateOf({ labels }: Value): { key: string; parts: Part[] } {
 
 /**
  * Groups counts by message. Groups in which failures begin come first, then the largest. `echoes` count the spans that have a
- * failed child. Unless `byTemplate`, only parts that really vary stay masked.
+ * failed descendant. Unless `byTemplate`, only parts that really vary stay masked.
  */
 export function groupErrors(values: Value[], byTemplate: boolean, echoes: Value[] = []): ErrorGroup[] {
   const echoed = new Map<string, number>()
@@ -83,17 +97,23 @@ export function groupErrors(values: Value[], byTemplate: boolean, echoes: Value[
     list.push({ ...value, parts })
     members.set(key, list)
   }
+  const called = new Set(values.filter(({ labels }) => labels[CALL]).map(({ labels }) => labels['name']))
   const groups = [...members].map(([key, list]): ErrorGroup => {
     const { labels = {}, parts: first = [] } = list.sort((a, b) => b.value - a.value)[0] ?? {}
     const parts = byTemplate ? first : commonTemplate(list.map((member) => member.parts))
     const type = label(labels, TYPE)
     const count = sum(list.map(({ value }) => value))
+    const operation = type || parts.some(({ text }) => text) ? undefined : (labels['name'] ?? '')
+    const isRest = operation !== undefined && called.has(operation) && !labels[CALL]
     return {
-      condition: conditionOf(labels, parts),
+      condition: allOf(conditionOf(labels, parts), isRest ? NO_CALL : ''),
       exception: hasException(labels),
       type,
       parts,
-      operation: type || parts.some(({ text }) => text) ? undefined : (labels['name'] ?? ''),
+      operation,
+      code: label(labels, CODE),
+      peer: label(labels, PEER),
+      status: mostFrequent(list, addedStatus)[0] ?? '',
       services: mostFrequent(list, (member) => member.labels['resource.service.name'] ?? ''),
       operations: mostFrequent(list, operationOf).slice(0, OPERATIONS),
       count,
@@ -106,19 +126,29 @@ export function groupErrors(values: Value[], byTemplate: boolean, echoes: Value[
   )
 }
 
-/** The failed spans that have a failed child. A pipeline cannot be part of a relation; then those of all traces count. */
+const [FAILED, FAILED_CONSUMER] = ['{ status = error }', '{ status = error && kind = consumer }']
+/** Nobody waits for a consumer, so failures go up to it and no further. Each filter reads only failed spans. */
+export const ECHOES: string =
+  `((${FAILED_CONSUMER} !>> { status = error && kind != consumer && ${NO_WRITER} }) << ${FAILED}) || ` +
+  `({ status = error && ${NO_WRITER} } << (${FAILED_CONSUMER} &>> ${FAILED}))`
+
+/** The failed spans that have a failed descendant. If the query needs other spans to select them, those of all traces count. */
 export function echoQuery(query: string): string {
   const { spans, hints } = splitQuery(query)
   const { others = [], own = spans } = splitAnywhere(spans) ?? {}
-  const failed = narrow(own, 'status = error')
   const traces = others.length > 0 ? `${others.join(' && ')} && { status = error } | ` : ''
-  return `${traces}{ status = error && ${NO_WRITER} } < ${isPipeline(failed) ? '{ status = error }' : failed} ${hints}`.trim()
+  return `${traces}${ECHOES}${isFilter(own) ? ` | ${own}` : ''} ${hints}`.trim()
 }
 
 export async function loadGroups(query: string, range: Range, signal: AbortSignal): Promise<ErrorGroups> {
+  const load = async (spans: string): Promise<Failures> => {
+    const count = counter(spans, range, signal)
+    const failures = await countFailures(count)
+    return { ...failures, values: await splitCalls(failures.values, count) }
+  }
   const [{ values, byTemplate, incomplete }, echoes] = await Promise.all([
-    countFailures(query, range, signal),
-    countFailures(echoQuery(query), range, signal),
+    load(query),
+    load(echoQuery(query)),
   ])
   return { groups: groupErrors(values, byTemplate, echoes.values), incomplete }
 }
@@ -149,12 +179,13 @@ export async function loadTrend(
   range: Range,
   signal: AbortSignal,
 ): Promise<Trend> {
+  const needsCodes = group.operation !== undefined && !group.code
   const count = (condition: string, codes: string[] = HTTP_CODES): Promise<Chart> =>
     rangeQuery(
       metricsQuery(
         spansQuery(groupQuery(query, group), NO_WRITER),
         condition,
-        `count_over_time()${byClause([TYPE, ...(group.operation === undefined ? [] : codes)])}`,
+        `count_over_time()${byClause([TYPE, ...(needsCodes ? codes : [])])}`,
       ),
       range,
       signal,
@@ -164,7 +195,7 @@ export async function loadTrend(
     count(''),
     untyped && !group.exception ? count(`${TYPE} = nil && ${MESSAGE} != nil`) : undefined,
     // A query takes five fields.
-    group.operation === undefined ? undefined : count('', RPC_CODES),
+    needsCodes ? count('', RPC_CODES) : undefined,
   ])
   const isOwn = ({ labels }: Series): boolean => group.exception || !label(labels, TYPE)
   const own = series.filter(isOwn)
@@ -178,10 +209,7 @@ export async function loadTrend(
     .flatMap(({ labels }) =>
       [...HTTP_CODES, ...RPC_CODES]
         .filter((key) => label(labels, key))
-        .map(
-          (key) =>
-            `${key.includes('grpc') ? 'gRPC status' : RPC_CODES.includes(key) ? 'RPC status' : 'HTTP'} ${labels[key]}`,
-        ),
+        .map((key) => codeText(key, label(labels, key))),
     )
   return {
     counts,

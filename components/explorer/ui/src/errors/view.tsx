@@ -7,7 +7,7 @@ import { Affected } from '../causes/affected'
 import { AnywhereOffer } from '../filter/anywhere'
 import { FilterBar } from '../filter/bar'
 import { QueryFailure } from '../filter/query-failure'
-import { ago, clock, count, timestamp } from '../format'
+import { ago, clock, count, shortened, timestamp } from '../format'
 import { fitted, loadActivity, type Activity } from '../overview/activity'
 import { MetricsLimit } from '../overview/metrics-limit'
 import { DataTime } from '../overview/notices'
@@ -67,7 +67,7 @@ function Message({ group, codes }: { group: ErrorGroup; codes: string[] }): VNod
   if (group.operation !== undefined) {
     return (
       <>
-        {group.operation || 'unnamed'}{' '}
+        {group.operation || 'unnamed'} {group.peer && `→ ${group.peer} `}
         {codes.length > 0 ? (
           <b>
             {codes.slice(0, CODES).join(', ')}
@@ -131,8 +131,9 @@ function Row({ group, result }: { group: ErrorGroup; result: Result }): VNode {
       <tr ref={row}>
         <td class="error-message">
           <a href={link('search', { q: spans, from, to })} title="Show these traces">
-            <Message group={group} codes={codes} />
+            <Message group={group} codes={group.code ? [group.code] : codes} />
           </a>
+          {group.status && <p title="The most frequent status message">{shortened(group.status)}</p>}
           <div class="services muted">
             {group.services.slice(0, services.value).map((service) => (
               <ServiceLink key={service} service={service} />
@@ -142,7 +143,7 @@ function Row({ group, result }: { group: ErrorGroup; result: Result }): VNode {
                 and {group.services.length - SERVICES} more
               </button>
             )}
-            {group.isEcho && <span>passes on the error of a child span</span>}
+            {group.isEcho && <span>passes on the error of a span below it</span>}
           </div>
           {loaded.error !== undefined && !loaded.loading && (
             <Failure error={loaded.error} retry={loaded.retry} />
@@ -210,7 +211,7 @@ function Groups({ result }: { result: Result }): VNode {
       </table>
       {groups.length > rows.value && (
         <button type="button" class="quiet" onClick={() => (rows.value += ROWS)}>
-          Show more
+          Show {Math.min(ROWS, groups.length - rows.value)} more
         </button>
       )}
       {incomplete && (

@@ -7,7 +7,7 @@ import { about } from '../overview/scope'
 import { Failure } from '../parts/common'
 import { Icon } from '../parts/icon'
 import type { Loaded } from '../parts/load'
-import { SortHead } from '../parts/table'
+import { ShowMore, SortHead } from '../parts/table'
 import { MAX_GROUPS, type Figure, type Group, type Totals } from './totals'
 
 export interface Row extends Group {
@@ -131,11 +131,7 @@ export function GroupTable(props: {
           </table>
         </div>
       )}
-      {rows.length > limit.value && (
-        <button type="button" class="quiet" onClick={() => (limit.value *= 4)}>
-          Show more of {rows.length}
-        </button>
-      )}
+      <ShowMore limit={limit} rows={rows.length} />
       {loaded.data?.isCut && (
         <p class="muted small">
           There are too many to list all.{' '}

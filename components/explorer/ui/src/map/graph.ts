@@ -1,4 +1,4 @@
-import { withoutPort } from './peers'
+import { isLocal, withoutPort } from './peers'
 import type { Side } from './reader'
 import { addStats, emptyStats, type Stats } from './stats'
 
@@ -10,6 +10,8 @@ export interface MapNode {
   name: string
   /** The product of a database or queue: `postgresql`, `kafka`. */
   system: string
+  /** Other names of a database, such as its `db.namespace`, if they were asked for. */
+  aliases?: string[]
   /** For a service, the requests and messages that it handles; for others, the calls to them. */
   stats: Stats
   /** Of a service, for how long it has sent spans. */
@@ -66,10 +68,28 @@ export class Graph {
 
   /** The node of an address. An ID without a port stands for the busiest node of that host. */
   find(id: string): MapNode | undefined {
+    if (id.startsWith('peer:')) return this.findPeer(id.slice('peer:'.length))
     const ofHost = [...this.nodes.values()].filter(
       ({ kind, name, system }) => kind !== 'service' && nodeId(kind, withoutPort(name), system) === id,
     )
     return this.nodes.get(id) ?? ofHost.sort((a, b) => b.stats.count - a.stats.count)[0]
+  }
+
+  /** The busiest node that a cause may mean. Its name may have a system before it, a path behind it, and no port. */
+  private findPeer(cause: string): MapNode | undefined {
+    const peers = [...this.nodes.values()]
+      .filter(({ kind }) => kind !== 'service')
+      .sort((a, b) => b.stats.count - a.stats.count)
+    const named = (text: string): MapNode | undefined =>
+      peers.find(({ name, system, aliases = [] }) =>
+        [name, withoutPort(name), ...aliases].some(
+          (one) =>
+            text === `${system} ${one}` || (text === one && (one === name || !system || !isLocal(one))),
+        ),
+      )
+    return (
+      named(cause) ?? named(cause.replace(/(:80|:443)?( ?\/.*)?$/, '')) ?? this.nodes.get(`service:${cause}`)
+    )
   }
 
   /** The edges from and to a node, or all. */

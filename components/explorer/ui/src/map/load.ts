@@ -9,6 +9,7 @@ import { findDuplicateQueries, type DuplicateQueries } from './duplicates'
 import { loadExtent } from './extent'
 import { byImportance, Graph, type Edge } from './graph'
 import { SERVICE } from './labels'
+import { setAliases } from './names'
 import { addProducers } from './producers'
 import { Reader } from './reader'
 import { addSources } from './sources'
@@ -100,6 +101,7 @@ export async function loadMap(
     addServices(graph, reader, service === undefined),
     addSources(graph, reader, service),
   ])
+  await setAliases(graph, reader, activity.time, database !== undefined && !graph.find(database))
   const focus = service === undefined ? graph.find(database ?? '') : graph.node('service', service)
   const hasCalls = focus?.kind !== 'database'
   const [duplicateQueries] = await Promise.all([

@@ -133,3 +133,20 @@ test('of a large graph, a rare failing edge is shown with the path to it, and no
   expect(edges.map(({ path }) => path).join()).not.toContain('NaN')
   expect(neighbourhood(graph, node(12)).edges).toHaveLength(5)
 })
+
+test.each([
+  ['postgresql localhost', 'localhost:5432'],
+  ['postgresql localhost:5432', 'localhost:5432'],
+  ['redis 0', 'cache:6379'],
+  ['db.example', 'db.example:3306'],
+  ['localhost', 'localhost:4900'],
+  ['localhost:4900/v2/labels', 'localhost:4900'],
+  ['redis 1', undefined],
+])('the cause %s is the node %s', (cause, name) => {
+  const graph = new Graph()
+  graph.node('database', 'localhost:5432', 'postgresql')
+  graph.node('database', 'cache:6379', 'redis').aliases = ['0']
+  graph.node('database', 'db.example:3306', 'mysql')
+  graph.node('external', 'localhost:4900')
+  expect(graph.find(`peer:${cause}`)?.name).toBe(name)
+})

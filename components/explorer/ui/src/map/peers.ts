@@ -19,3 +19,7 @@ export function peerName([host = '', port = '']: (string | undefined)[]): string
   if (IMPLIED_PORTS.includes(port) || withoutPort(host) !== host) return host
   return /^[^[]*:/.test(host) ? `[${host}]:${port}` : `${host}:${port}`
 }
+
+/** Such a host says nothing about the peer. */
+export const isLocal = (peer: string): boolean =>
+  /^(localhost|127(\.\d+){3}|\[?::1\]?|host\.docker\.internal|\/.*)$/.test(withoutPort(peer))

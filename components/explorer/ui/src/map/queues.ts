@@ -4,9 +4,11 @@ import { scope } from '../overview/scope'
 import { useLoad } from '../parts/load'
 import { inMatchingTraces } from '../query'
 import { QUEUE_TIME } from '../semconv/conditions'
+import { RECEIVERS } from '../semconv/waits'
+import { allOf } from '../traceql'
 import { DESTINATIONS } from './calls'
 import type { Edge } from './graph'
-import { isSet, SERVICE } from './labels'
+import { amongServices, isSet, SERVICE } from './labels'
 import type { ServiceMap } from './load'
 
 /** The p95 in seconds, for the edges that have one. */
@@ -16,9 +18,15 @@ export type QueueTimes = Map<Edge, number>
 export function useQueueTimes({ graph, range, key, hasCalls }: ServiceMap): QueueTimes {
   const { spans } = scope.value
   const edges = graph.edgesOf().filter(({ from }) => from.kind === 'queue')
+  const consumers = edges.map(({ to }) => to.name)
+  // Consumer spans alone are cheaper to read.
+  const isPlain = edges.every(({ conditions }) =>
+    [...conditions.keys()].every((one) => one.startsWith('kind = consumer &&')),
+  )
+  const receivers = isPlain ? 'kind = consumer' : allOf(amongServices(SERVICE, consumers), RECEIVERS)
   const { data = [] } = useLoad(hasCalls && edges.length > 0 ? key : null, (signal) =>
     loadTop(
-      inMatchingTraces(spans, 'kind = consumer'),
+      inMatchingTraces(spans, receivers),
       `quantile_over_time(${QUEUE_TIME}, 0.95)`,
       [SERVICE, ...DESTINATIONS],
       range,

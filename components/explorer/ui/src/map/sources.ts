@@ -8,6 +8,7 @@ import {
   MESSAGING_SYSTEM,
   RECEIVE_OPERATIONS,
 } from '../semconv/table'
+import { NO_CONNECTION_WAIT } from '../semconv/waits'
 import { allOf } from '../traceql'
 import type { Graph } from './graph'
 import { amongServices, groupCondition, isSet, SERVICE } from './labels'
@@ -60,10 +61,15 @@ const POLLS: Source = {
 async function addSource(graph: Graph, reader: Reader, source: Source, ofService: string): Promise<void> {
   for (const [i, name] of source.names.entries()) {
     const condition = allOf(source.condition, ...unset(source.names.slice(0, i)))
+    // A failed wait stands for a call that never arrived. A database that is down has no others.
+    const calls = allOf(
+      condition,
+      source.kind === 'database' ? `(${NO_CONNECTION_WAIT} || status = error)` : '',
+    )
     const by = [SERVICE, ...source.systems, ...withPort(name)]
-    const groups = await reader.count(allOf(ofService, condition), by)
+    const groups = await reader.count(allOf(ofService, calls), by)
     const named = groups.filter(({ labels }) => isSet(labels[name]) || i === source.names.length - 1)
-    await reader.setP95(named, allOf(ofService, condition), by)
+    await reader.setP95(named, allOf(ofService, calls), by)
     for (const { labels, literals, stats } of named) {
       const system = source.systems.map((key) => labels[key]).find(isSet) ?? ''
       const own = isSet(labels[name]) && peerName(withPort(name).map((key) => labels[key]))
@@ -71,7 +77,7 @@ async function addSource(graph: Graph, reader: Reader, source: Source, ofService
       const target = graph.node(source.kind, own || system, system)
       const [from, to] = source.incoming ? [target, service] : [service, target]
       if (source.fallback && graph.edge(from, to)) continue
-      graph.connect(from, to, stats, allOf(condition, groupCondition(literals, by)))
+      graph.connect(from, to, stats, allOf(calls, groupCondition(literals, by)))
       target.conditions.add(allOf(condition, groupCondition(literals, by.slice(1))))
     }
     if (named.length === groups.length) return

@@ -3,7 +3,7 @@ import type { VNode } from 'preact'
 import { errorRatio } from '../api/figures'
 import { seconds } from '../format'
 import { scope } from '../overview/scope'
-import { SortHead, type Column } from '../parts/table'
+import { ShowMore, SortHead, type Column } from '../parts/table'
 import { inMatchingTraces, spansQuery } from '../query'
 import { link, route } from '../route'
 import { ServiceLink } from '../service/link'
@@ -141,11 +141,7 @@ export function EdgeTable(props: {
           </tbody>
         </table>
       </div>
-      {rows.length > limit.value && (
-        <button type="button" class="quiet" onClick={() => (limit.value *= 4)}>
-          Show more of {rows.length}
-        </button>
-      )}
+      <ShowMore limit={limit} rows={rows.length} />
     </section>
   )
 }

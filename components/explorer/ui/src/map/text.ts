@@ -3,9 +3,14 @@ import { number, percent, seconds } from '../format'
 import { link, route } from '../route'
 import { serviceName } from '../service/link'
 import type { Edge, MapNode } from './graph'
+import { isLocal } from './peers'
 import type { Stats } from './stats'
 
-export const nodeName = ({ name }: MapNode): string => serviceName(name)
+/** A local database is known by its own name, unless that is a number, as in Redis. */
+export function nodeName({ name, aliases = [] }: MapNode): string {
+  const [own, another] = isLocal(name) ? aliases.filter((alias) => /\D/.test(alias) && alias !== name) : []
+  return own ? `${own}${another ? ', …' : ''} on ${name}` : serviceName(name)
+}
 
 export function focusLink(node?: MapNode): string {
   const { q, from, to } = route.value.params

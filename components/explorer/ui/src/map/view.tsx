@@ -44,7 +44,7 @@ function inventory({ nodes }: Graph): string {
 function Find({ graph }: { graph: Graph }): VNode {
   const typed = useTyped()
   const title = (node: MapNode): string =>
-    node.kind === 'service' ? nodeName(node) : `${node.name} (${nodeType(node)})`
+    node.kind === 'service' ? nodeName(node) : `${nodeName(node)} (${nodeType(node)})`
   const nodes = [...graph.nodes.values()]
   const pick = (text: string): void =>
     typed.run(async () => {
@@ -126,7 +126,7 @@ export function MapView(): VNode {
   const { node } = route.value.params
   // A database needs no calls between services, but a whole map stays while the user goes from node to node.
   const keyOfWholeMap = useRef('')
-  if (!node?.startsWith('database:')) keyOfWholeMap.current = key
+  if (!/^(database|peer):/.test(node ?? '')) keyOfWholeMap.current = key
   const loaded = useMap(key, { database: keyOfWholeMap.current === key ? undefined : node })
   useEffect(() => {
     document.title = 'Service map · Vivace'

@@ -2,6 +2,7 @@ import { expect, test } from 'vitest'
 import { stepFor, type Chart } from '../api/metrics'
 import { lengthOf, type Range } from '../range'
 import { findActivity, fitted, timeOf } from './activity'
+import { findEnded, findNew } from './marks'
 
 const END = 1_800_000_017
 
@@ -69,4 +70,29 @@ test('charts end with the data of an idle server, but show an outage that has ju
 test('no spans, or one, leave the range as it is', async () => {
   for (const starts of [[], [END - 5]])
     expect(await survey(3600, { web: starts })).toMatchObject({ queries: 1, charts: undefined })
+})
+
+test('requests that begin or end stand out, unless they are rare, periodic or renamed', () => {
+  const times = Array.from({ length: 120 }, (_, i) => 30 * (i + 1))
+  const of = (service: string, name: string, kind: string, count: (i: number) => number) => ({
+    labels: { 'resource.service.name': service, name, kind },
+    literals: {},
+    values: times.map((_, i) => count(i)),
+  })
+  const series = [
+    of('api', 'steady', 'server', () => 30),
+    of('api', 'export', 'server', (i) => (i >= 100 && i < 107 ? 5 : 0)),
+    of('api', 'rare', 'consumer', (i) => Number(i % 20 === 10)),
+    of('api', 'bursts', 'consumer', (i) => (i % 20 === 10 ? 500 : 0)),
+    of('api', 'stopped', 'consumer', (i) => (i < 116 ? 20 : 0)),
+    of('late', 'lagging', 'server', (i) => (i > 60 && i < 119 ? 20 : 0)),
+    of('mail', 'old', 'consumer', (i) => (i < 60 ? 20 : 0)),
+    of('mail', 'renamed', 'consumer', (i) => (i < 60 ? 0 : 20)),
+  ]
+  const chart = { times, step: 30, series }
+  expect([...findNew(chart)]).toEqual([
+    ['api\0export', 3000],
+    ['mail\0renamed', 1800],
+  ])
+  expect(findEnded(chart, 3600).map(({ name }) => name)).toEqual(['stopped'])
 })

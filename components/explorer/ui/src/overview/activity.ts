@@ -6,7 +6,7 @@ import { cutoffSeconds } from '../server'
 import { SERVICE, VERSION } from './groups'
 
 /** From the first to the last interval that has spans. */
-interface Life extends Range {
+export interface Life extends Range {
   intervals: number
   spans: number
 }

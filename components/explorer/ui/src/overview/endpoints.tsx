@@ -2,21 +2,24 @@ import { useSignal } from '@preact/signals'
 import type { VNode } from 'preact'
 import { errorRatio, loadCounts, loadQuantiles, type Counted } from '../api/figures'
 import { aligned } from '../api/metrics'
-import { duration, number, percent } from '../format'
+import { clock, duration, number, percent } from '../format'
 import { Failure, serviceClass } from '../parts/common'
 import { Wrapped } from '../parts/elided'
-import { useLoad } from '../parts/load'
-import { SortHead, type Column } from '../parts/table'
+import type { Loaded } from '../parts/load'
+import { ShowMore, SortHead, type Column } from '../parts/table'
 import { addCondition, isUnsampled, unweighted, type Condition } from '../query'
 import { lengthOf } from '../range'
 import { link, route } from '../route'
 import { serviceLink, serviceName } from '../service/link'
 import { timeOf } from './activity'
 import { SERVICE } from './groups'
-import { about, equals, filterBy, isService } from './scope'
+import type { Marks } from './marks'
+import { SilentBadge } from './notices'
+import { about, equals, filterBy, isService, scope } from './scope'
 import type { Survey } from './survey'
 
 interface Endpoint {
+  key: string
   service: string
   name: string
   kinds: string[]
@@ -27,6 +30,9 @@ interface Endpoint {
   now: number
   before: number | null
   change: number
+  /** It had requests in the time before. */
+  isKnown: boolean
+  isNew: boolean
 }
 
 /** Fewer stored spans than this say little about a percentile. */
@@ -37,7 +43,16 @@ const BY = [SERVICE, 'name']
 const byKey = (groups: Counted[] = []): Map<string, number> =>
   new Map(groups.map(({ key, count }) => [key, count]))
 
-async function load(
+function byService(counts: Map<string, number>): Map<string, number> {
+  const totals = new Map<string, number>()
+  for (const [key, count] of counts) {
+    const [service = ''] = key.split('\0')
+    totals.set(service, (totals.get(service) ?? 0) + count)
+  }
+  return totals
+}
+
+export async function loadEndpoints(
   { requests, weighted, range, activity }: Survey,
   signal: AbortSignal,
 ): Promise<Endpoint[]> {
@@ -52,12 +67,19 @@ async function load(
     hasEarlier ? loadCounts(stored, BY, earlier, signal).then(byKey) : byKey(),
   ])
   const before = storedBefore.size > 0 && (await loadQuantiles(requests, [0.95], BY, earlier, signal))
+  const [totals, earlierTotals] = [byService(storedNow ?? byKey(groups)), byService(storedBefore)]
   return groups.map((group) => {
     const { key, labels, count } = group
     const service = labels[SERVICE] ?? ''
     const old = before && (storedBefore.get(key) ?? 0) >= ENOUGH ? before(key, 0.95) * 1e9 : null
     const nanos = now(key, 0.95) * 1e9
+    const [isKnown, spans] = [storedBefore.has(key), storedNow?.get(key) ?? count]
+    const expectedBefore = (spans * (earlierTotals.get(service) ?? 0)) / (totals.get(service) ?? 1)
     return {
+      key,
+      isKnown,
+      // What is new under a filter may only be an endpoint's errors.
+      isNew: !isKnown && Math.min(spans, expectedBefore) >= ENOUGH && !scope.peek().typed,
       service,
       name: labels['name'] ?? '',
       kinds: [...group.kinds],
@@ -66,7 +88,7 @@ async function load(
       errors: errorRatio(group),
       now: nanos,
       before: old,
-      change: old === null || (storedNow?.get(key) ?? count) < ENOUGH ? 0 : nanos - old,
+      change: old === null || spans < ENOUGH ? 0 : nanos - old,
     }
   })
 }
@@ -100,12 +122,21 @@ function Change({ endpoint }: { endpoint: Endpoint }): VNode {
 }
 
 /** Which endpoint got worse: those whose slow requests have grown most come first. */
-export function Endpoints({ survey }: { survey: Survey }): VNode {
+export function Endpoints(props: {
+  survey: Survey
+  loaded: Loaded<Endpoint[]>
+  marks: Marks | undefined
+}): VNode {
+  const { survey, loaded, marks } = props
   const sort = useSignal<{ key: keyof Endpoint; down: boolean }>({ key: 'change', down: true })
   const limit = useSignal(SHOWN)
-  const loaded = useLoad(survey.key, (signal) => load(survey, signal))
+  const marked = (loaded.data ?? []).map((one) => {
+    const began = one.isKnown ? undefined : marks?.began.get(one.key)
+    // All the time of a new endpoint is growth.
+    return { ...one, began, ...((one.isNew || began !== undefined) && { isNew: true, change: one.now }) }
+  })
   const column = sort.value.key
-  const list = [...(loaded.data ?? [])].sort((a, b) => {
+  const list = marked.sort((a, b) => {
     const order =
       column === 'name'
         ? a.name.localeCompare(b.name)
@@ -150,7 +181,7 @@ export function Endpoints({ survey }: { survey: Survey }): VNode {
             </thead>
             <tbody>
               {list.slice(0, limit.value).map((endpoint) => (
-                <tr key={`${endpoint.service}\0${endpoint.name}`}>
+                <tr key={endpoint.key}>
                   <td class={`endpoint ${serviceClass(endpoint.service)}`}>
                     <span class="dot" />{' '}
                     <button
@@ -165,7 +196,13 @@ export function Endpoints({ survey }: { survey: Survey }): VNode {
                       <a class="muted" href={serviceLink(endpoint.service)}>
                         {serviceName(endpoint.service)}
                       </a>
+                    )}{' '}
+                    {endpoint.isNew && (
+                      <span class="badge">
+                        new{endpoint.began && ` since ${clock(endpoint.began * 1000)}`}
+                      </span>
                     )}
+                    <SilentBadge marks={marks} service={endpoint.service} name={endpoint.name} />
                   </td>
                   <td class="number">
                     {about()}
@@ -192,11 +229,7 @@ export function Endpoints({ survey }: { survey: Survey }): VNode {
           </table>
         </div>
       )}
-      {list.length > limit.value && (
-        <button type="button" class="quiet" onClick={() => (limit.value *= 4)}>
-          Show more of {list.length}
-        </button>
-      )}
+      <ShowMore limit={limit} rows={list.length} />
     </section>
   )
 }

@@ -18,6 +18,8 @@ const TRACES = 5
 const OPERATIONS = 6
 /** Failed traces that tell where failures begin. Those of a filter lie further apart, so each costs more to read. */
 const SAMPLE = { all: 50, filtered: 20 }
+/** Of each trace. Frameworks fail several spans in each service. */
+const FAILED_SPANS = 30
 
 /** Which operations fail, and the newest failed traces. A trace opens where its failure begins. */
 export function Errors({ survey }: { survey: Survey }): VNode {
@@ -25,9 +27,12 @@ export function Errors({ survey }: { survey: Survey }): VNode {
   const failed = spansQuery(spans, 'status = error')
   const limit = scope.value.query ? SAMPLE.filtered : SAMPLE.all
   const traces = useLoad(key, (signal) =>
-    search(failed, range, { limit, columns: [PARENT, ...WRITER_COLUMNS] }, signal).then(
-      (page) => page.traces,
-    ),
+    search(
+      failed,
+      range,
+      { limit, spansPerSet: FAILED_SPANS, columns: [PARENT, ...WRITER_COLUMNS] },
+      signal,
+    ).then((page) => page.traces),
   )
   const operations = useLoad(key, (signal) =>
     instantQuery(metricsQuery(failed, '', `count_over_time()${byClause(OPERATION)}`), range, signal),
@@ -101,7 +106,7 @@ export function Errors({ survey }: { survey: Survey }): VNode {
                     {isEcho && (
                       <span
                         class="muted"
-                        title="In the newest failed traces, a child of this span has failed too"
+                        title="In the newest failed traces, a span below this one has failed too"
                       >
                         · passed on
                       </span>

@@ -1,10 +1,10 @@
 import { useSignal } from '@preact/signals'
-import type { ComponentChildren, VNode } from 'preact'
+import type { VNode } from 'preact'
 import { errorRatio, loadQuantiles, type Counted } from '../api/figures'
 import { clock, count, number, percent, seconds } from '../format'
 import { Failure } from '../parts/common'
 import { useLoad } from '../parts/load'
-import { SortHead, type Column } from '../parts/table'
+import { ShowMore, SortHead, type Column } from '../parts/table'
 import { lengthOf, type Range } from '../range'
 import { beginsLate, endsEarly } from './activity'
 import { about } from './scope'
@@ -44,7 +44,6 @@ export function FigureTable(props: {
   groups: Counted[]
   timeOf: (key: string) => Range
   name: (group: Counted) => VNode
-  children?: ComponentChildren
 }): VNode {
   const { survey, groups } = props
   const title = `${props.title}s`
@@ -81,14 +80,13 @@ export function FigureTable(props: {
         {(groups.length > ROWS || find.value) && (
           <input
             type="search"
-            aria-label={`Find a ${props.title.toLowerCase()}`}
+            aria-label={`Find ${/^[AEIOU]/.test(title) ? 'an' : 'a'} ${props.title.toLowerCase()}`}
             placeholder={`Find among ${groups.length}`}
             value={find.value}
             onInput={(event) => (find.value = event.currentTarget.value)}
           />
         )}
       </header>
-      {props.children}
       {loaded.error !== undefined && !loaded.loading && <Failure error={loaded.error} retry={loaded.retry} />}
       <div
         class={`scroll ${loaded.loading && loaded.data ? 'stale' : ''}`}
@@ -134,11 +132,7 @@ export function FigureTable(props: {
         </table>
       </div>
       {rows.length === 0 && find.value && <p class="muted card-empty">No name contains this text</p>}
-      {rows.length > limit.value && (
-        <button type="button" class="quiet" onClick={() => (limit.value *= 4)}>
-          Show more of {rows.length}
-        </button>
-      )}
+      <ShowMore limit={limit} rows={rows.length} />
     </section>
   )
 }

@@ -2,8 +2,9 @@ import type { VNode } from 'preact'
 import { clock, count } from '../format'
 import { change, link } from '../route'
 import { server } from '../server'
-import { serviceName } from '../service/link'
+import { serviceLink, serviceName } from '../service/link'
 import { beginsLate, endsEarly, fitted, type Activity } from './activity'
+import type { Marks } from './marks'
 import { scope } from './scope'
 
 /** Spans that clients believe to be stored, and that are not. */
@@ -53,4 +54,32 @@ export function DataTime(props: { activity: Activity; rates?: boolean; charts?: 
       )}
     </p>
   )
+}
+
+/** Requests that have ended, although they are still sent. */
+export function Silences({ marks }: { marks: Marks | undefined }): VNode {
+  return (
+    <>
+      {marks?.silences.map(({ condition, service, name, isConsumer, life, callers }) => (
+        <p class="notice" key={condition}>
+          <a href={serviceLink(service)}>{serviceName(service)}</a> has reported no{' '}
+          {isConsumer ? 'messages' : 'requests'}
+          {name && ` in ${name}`} since {clock(life.end * 1000)}, but they are still sent by{' '}
+          {callers.map(serviceName).join(', ')}.
+        </p>
+      ))}
+    </>
+  )
+}
+
+/** Marks the service of such requests or, with a `name`, their consumer. */
+export function SilentBadge(props: {
+  marks: Marks | undefined
+  service: string
+  name?: string
+}): VNode | null {
+  const silence = props.marks?.silences.find(
+    ({ service, name }) => service === props.service && name === (props.name ?? name),
+  )
+  return silence ? <span class="badge">{silence.isConsumer ? 'silent consumer' : 'silent'}</span> : null
 }

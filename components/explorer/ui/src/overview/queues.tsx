@@ -9,6 +9,7 @@ import { metricsQuery, spansQuery } from '../query'
 import { affordable } from '../range'
 import { link } from '../route'
 import { QUEUE_TIME } from '../semconv/conditions'
+import { RECEIVERS } from '../semconv/waits'
 import { OPERATION } from './failing'
 import { groupName, SHOWN } from './groups'
 import { durationText, scope } from './scope'
@@ -18,17 +19,14 @@ const MAX_SERIES = 1000
 
 /** How long messages wait for their consumers. The query takes whole traces, so of many spans it reads the newest. */
 export function Queues({ survey }: { survey: Survey }): VNode {
+  const receivers = survey.kinds.has('producer') ? RECEIVERS : 'kind = consumer'
   const whole = useSignal(false)
   const { data, error, loading, retry } = useLoad(`${survey.key} ${whole.value}`, async (signal) => {
     const { start } = affordable(survey.activity.time, survey.storedSpans)
     const isCut = !whole.value && start > survey.activity.time.start
     const range = isCut ? { start, end: survey.activity.time.end } : survey.range
     const { times, series } = await rangeQuery(
-      metricsQuery(
-        survey.spans,
-        'kind = consumer',
-        `quantile_over_time(${QUEUE_TIME}, 0.95)${byClause(OPERATION)}`,
-      ),
+      metricsQuery(survey.spans, receivers, `quantile_over_time(${QUEUE_TIME}, 0.95)${byClause(OPERATION)}`),
       range,
       signal,
       { step: isCut ? stepFor(range) : survey.step, unfinished: true, maxSeries: MAX_SERIES },
@@ -48,7 +46,7 @@ export function Queues({ survey }: { survey: Survey }): VNode {
   // A server that does not know the field refuses the query.
   if (error !== undefined) return whole.value ? <Failure error={error} retry={retry} /> : <></>
   if (!data?.lines[0]) return <></>
-  const long = `kind = consumer && ${QUEUE_TIME} > ${durationText((data.lines[0].overall * 1e9) / 2)}`
+  const long = `${receivers} && ${QUEUE_TIME} > ${durationText((data.lines[0].overall * 1e9) / 2)}`
   return (
     <div class={loading ? 'stale' : ''}>
       <LineChart

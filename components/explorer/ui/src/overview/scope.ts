@@ -4,6 +4,7 @@ import { addCondition, isWeighted, readsSample, spansQuery, type Condition } fro
 import { currentRange, isRelative, refreshes } from '../range'
 import { change, route } from '../route'
 import { DATABASE, HANDLERS, unset } from '../semconv/conditions'
+import { CONNECTS } from '../semconv/waits'
 import { restricted, sampled } from '../tenants'
 import { quote } from '../traceql'
 
@@ -11,12 +12,15 @@ import { quote } from '../traceql'
 export const isRoot = (): string =>
   restricted.value ? 'span:parentID = "0000000000000000"' : 'nestedSetParent < 0'
 
+/** Roots that do more than open a connection. */
+export const isWorkingRoot = (): string => `(${isRoot()} && name !~ ${CONNECTS})`
+
 /** The condition for a request: a span in which a service answers a call or takes a message, or a root other than a database command. */
-export const isRequest = (): string =>
-  `(${HANDLERS} || (${isRoot()} && (kind != client || (${unset(DATABASE).join(' && ')}))))`
+export const isRequest = (root: string): string =>
+  `(${HANDLERS} || (${root} && (kind != client || (${unset(DATABASE).join(' && ')}))))`
 
 /** Requests and lone database commands. It reads no attribute, so rollups can answer it. */
-export const mayBeRequest = (): string => `(${HANDLERS} || ${isRoot()})`
+export const mayBeRequest = (root: string = isWorkingRoot()): string => `(${HANDLERS} || ${root})`
 
 /** What the views with metrics look at: the filter and its time. */
 export const scope = computed(() => {

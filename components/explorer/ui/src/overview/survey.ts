@@ -6,11 +6,12 @@ import { spansQuery } from '../query'
 import { lengthOf, type Range } from '../range'
 import { DATABASE_CALLS, HANDLERS } from '../semconv/conditions'
 import { REQUEST_KINDS } from '../semconv/table'
+import { CONNECTS } from '../semconv/waits'
 import { distinguish } from '../service-colour'
 import { quote } from '../traceql'
 import { fitted, loadActivity, type Activity } from './activity'
 import { busiest, failing, SERVICE } from './groups'
-import { isRequest, isRoot, mayBeRequest, type Scope } from './scope'
+import { isRequest, isRoot, isWorkingRoot, mayBeRequest, type Scope } from './scope'
 
 export interface Survey {
   /** Differs from that of every other survey. */
@@ -21,6 +22,8 @@ export interface Survey {
   requests: string
   all: boolean
   hasRequests: boolean
+  /** Those of `spans`. */
+  kinds: Set<string>
   weighted: boolean
   /** What the charts cover, and their step. */
   range: Range
@@ -41,10 +44,11 @@ const MAX_COMMAND_SERVICES = 20
 export function requestCondition(
   services: Pick<Counted, 'kinds'>[],
   hasLoneCommands: boolean = false,
+  root: string = isRoot(),
 ): string {
   const kinds = [...new Set(services.flatMap((service) => [...service.kinds]))].sort()
   if (kinds.some((kind) => !REQUEST_KINDS.includes(kind)))
-    return hasLoneCommands ? isRequest() : mayBeRequest()
+    return hasLoneCommands ? isRequest(root) : mayBeRequest(root)
   return kinds.length === 1 ? `kind = ${kinds[0]}` : `(${HANDLERS})`
 }
 
@@ -52,13 +56,18 @@ export function requestCondition(
 export async function loadRequests(
   count: (condition: string) => Promise<Counted[]>,
 ): Promise<[services: Counted[], condition: string]> {
-  const candidates = await count(mayBeRequest())
+  const all = await count(mayBeRequest(isRoot()))
+  // Some rollups lack span names, so conditions have them only where they matter.
+  const hasConnects =
+    !all.every(hasOnlyHandlers) && (await count(`${isRoot()} && name =~ ${CONNECTS}`)).length > 0
+  const root = hasConnects ? isWorkingRoot() : isRoot()
+  const candidates = hasConnects ? await count(mayBeRequest(root)) : all
   const hasLoneCommands =
     candidates.some(({ kinds }) => kinds.has('client')) &&
     (await count(`${isRoot()} && ${DATABASE_CALLS}`)).length > 0
-  if (!hasLoneCommands) return [candidates, requestCondition(candidates)]
-  const services = await count(isRequest())
-  const condition = requestCondition(services, true)
+  if (!hasLoneCommands) return [candidates, requestCondition(candidates, false, root)]
+  const services = await count(isRequest(root))
+  const condition = requestCondition(services, true, root)
   // A service that has nothing but database commands is judged by them.
   const serving = new Set(services.map(({ key }) => key))
   const others = candidates.filter(({ key }) => !serving.has(key)).slice(0, MAX_COMMAND_SERVICES)
@@ -66,7 +75,7 @@ export async function loadRequests(
   const named = others.map(({ labels }) => `${SERVICE} = ${quote(labels[SERVICE] ?? '')}`).join(' || ')
   return [
     [...services, ...others].sort((a, b) => b.count - a.count),
-    `(${condition} || (${isRoot()} && (${named})))`,
+    `(${condition} || (${root} && (${named})))`,
   ]
 }
 
@@ -105,6 +114,7 @@ export async function loadSurvey(scope: Scope, signal: AbortSignal): Promise<Sur
     requests: all ? spans : spansQuery(spans, condition),
     all,
     hasRequests: ofRequests.length > 0,
+    kinds: new Set(ofSpans.flatMap(({ kinds }) => [...kinds])),
     weighted,
     range,
     step: stepFor(range, sum(services.map(({ count }) => count)) / lengthOf(activity.time)),

@@ -18,14 +18,15 @@ import { timeOf } from './activity'
 import { Charts } from './charts'
 import { deploys } from './deploys'
 import { Durations } from './durations'
-import { Endpoints } from './endpoints'
+import { Endpoints, loadEndpoints } from './endpoints'
 import { Errors } from './errors'
 import { FigureTable } from './figure-table'
 import { GroupBy } from './group-by'
 import { grouping, SERVICE } from './groups'
+import type { Marks } from './marks'
 import { MetricsLimit } from './metrics-limit'
 import { Newest } from './newest'
-import { DataTime, Discarded, Unnamed } from './notices'
+import { DataTime, Discarded, Silences, SilentBadge, Unnamed } from './notices'
 import { about, scope } from './scope'
 import { loadSurvey, type Survey } from './survey'
 import { Welcome } from './welcome'
@@ -95,7 +96,7 @@ function Totals({ survey }: { survey: Survey }): VNode {
 
 interface Parts {
   /** Stands beside the heat map. */
-  table: (survey: Survey) => VNode
+  table: (survey: Survey, marks: Marks | undefined) => VNode
   /** Stands below the endpoints. */
   more?: (survey: Survey) => VNode
 }
@@ -105,6 +106,13 @@ function Cards({ survey, table, more }: Parts & { survey: Survey }): VNode {
   const found = deploys(survey.activity.versions)
   const by = grouping()
   const few = survey.storedSpans < FEW_SPANS
+  const endpoints = useLoad(survey.key, (signal) => loadEndpoints(survey, signal))
+  // What begins or ends under a filter may only be errors, or a version. The page does without marks if they fail.
+  const canMark = !scope.value.typed && endpoints.data !== undefined
+  const marking = useLoad(canMark && !endpoints.loading ? survey.key : null, async (signal) =>
+    (await import('./marks')).loadMarks(survey, query !== '', endpoints.data?.length ?? 0, signal),
+  )
+  const marks = canMark && marking.error === undefined ? marking.data : undefined
   return (
     <>
       <div class="state">
@@ -132,19 +140,20 @@ function Cards({ survey, table, more }: Parts & { survey: Survey }): VNode {
       <DataTime activity={survey.activity} rates charts />
       <MetricsLimit />
       <Discarded />
+      <Silences marks={marks} />
       <Unnamed services={survey.services.map(({ key }) => key)} />
       {splitQuery(query).metrics && <MetricsChart query={query} />}
       {few && <Newest survey={survey} />}
       <Charts survey={survey} marks={found.map((deploy) => deploy.at)} />
       {by.length > 0 && <Groups key={by.join()} survey={survey} by={by} />}
       <div class="cards beside-heat">
-        {table(survey)}
+        {table(survey, marks)}
         <Durations survey={survey} deploys={found} />
       </div>
       <div class="cards two">
         <div class="cards">
-          <Endpoints survey={survey} />
-          {survey.services.some(({ kinds }) => kinds.has('consumer')) && <Queues survey={survey} />}
+          <Endpoints survey={survey} loaded={endpoints} marks={marks} />
+          {(survey.kinds.has('consumer') || survey.kinds.has('producer')) && <Queues survey={survey} />}
           {more?.(survey)}
         </div>
         <div class="cards">
@@ -173,14 +182,18 @@ export function Dashboard(parts: Parts): VNode {
   )
 }
 
-const services = (survey: Survey): VNode => (
+const services = (survey: Survey, marks: Marks | undefined): VNode => (
   <FigureTable
     title="Service"
     survey={survey}
     by={SERVICE}
     groups={survey.services}
     timeOf={(service) => timeOf(survey.activity, service)}
-    name={({ key }) => <ServiceLink service={key} />}
+    name={({ key }) => (
+      <>
+        <ServiceLink service={key} /> <SilentBadge marks={marks} service={key} />
+      </>
+    )}
   />
 )
 

@@ -32,3 +32,14 @@ export function SortHead<T>(props: {
     </th>
   )
 }
+
+/** Shows four times as many of a table's rows, if some are hidden. */
+export function ShowMore({ limit, rows }: { limit: Signal<number>; rows: number }): VNode | null {
+  if (rows <= limit.value) return null
+  const next = Math.min(rows, limit.value * 4)
+  return (
+    <button type="button" class="quiet" onClick={() => (limit.value *= 4)}>
+      Show {next - limit.value} more{next < rows && ` of ${rows - limit.value}`}
+    </button>
+  )
+}

@@ -4,6 +4,8 @@ import { expect, test } from 'vitest'
 import * as table from './table'
 
 const {
+  CONNECT_NAMES: _connects,
+  POOL_WAIT_PATTERNS: _waits,
   RECEIVE_OPERATIONS: _operations,
   REQUEST_KINDS: _kinds,
   RESPONSE_WRITER_NAMES: _names,

@@ -4,7 +4,7 @@ import { readConditions, writeConditions } from '../query'
 import { link, route, type Params } from '../route'
 
 /** Conditions that belong to one service, and would leave nothing of another. */
-const OWN = /^((resource)?\.service\.(name|version)|(span:)?name)$/
+const OWN = /^((resource)?\.service\.(name|version|instance\.id)|(resource)?\.k8s\.pod\.name|(span:)?name)$/
 
 export const serviceName = (service: string): string => service || 'no service name'
 
@@ -21,6 +21,10 @@ export function serviceLink(service: string, { q = '', from, to }: Params = rout
   const others = readConditions(q)?.filter(({ attribute }) => !OWN.test(attribute))
   return link('service', { q: others ? writeConditions(others) : q, from, to }, service)
 }
+
+/** The page of a database, queue or external peer, by the name that a cause has: `postgresql localhost`, `db.example`. */
+export const peerLink = (name: string, { from, to }: Params = route.value.params): string =>
+  link('map', { from, to, node: `peer:${name}` })
 
 export function ServiceLink({ service, params }: { service: string; params?: Params }): VNode {
   return (

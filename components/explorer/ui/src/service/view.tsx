@@ -13,37 +13,73 @@ import { Dashboard } from '../overview/view'
 import { Failure, serviceClass } from '../parts/common'
 import { useLoad } from '../parts/load'
 import { link, route } from '../route'
+import { loadInstances, type Instances } from './instances'
 import { serviceName } from './link'
 
-function Versions({ survey }: { survey: Survey }): VNode {
-  const { key, requests, range, activity } = survey
-  const loaded = useLoad(key, (signal) => loadCounts(requests, [VERSION], range, signal))
-  const { versions, time } = activity
-  const seriesOf = (version: string) =>
-    versions.series.filter(({ labels }) => (labels[VERSION] ?? 'nil') === version)
+/** The figures by one attribute of the resource. */
+function Parts({ title, survey, by, groups, chart }: Instances & { title: string; survey: Survey }): VNode {
+  const { time } = survey.activity
+  const all = chart && lifeOf(chart, chart.series)
   return (
     <FigureTable
-      title="Version"
+      title={title}
       survey={survey}
-      by={VERSION}
-      groups={loaded.data ?? []}
-      timeOf={(version) => trim(time, lifeOf(versions, seriesOf(version)), lifeOf(versions, versions.series))}
+      by={by}
+      groups={groups}
+      timeOf={(key) =>
+        trim(
+          time,
+          chart &&
+            lifeOf(
+              chart,
+              chart.series.filter(({ labels }) => (labels[by] ?? 'nil') === key),
+            ),
+          all,
+        )
+      }
       name={(group) => {
-        const only = groupConditions(group, [VERSION])
-        const text = groupName(group.labels, [VERSION])
+        const only = groupConditions(group, [by])
         return only ? (
-          <button type="button" class="link" title="Only this version" onClick={() => filterBy(...only)}>
-            {text}
+          <button
+            type="button"
+            class="link"
+            title={`Only this ${title.toLowerCase()}`}
+            onClick={() => filterBy(...only)}
+          >
+            {groupName(group.labels, [by])}
           </button>
         ) : (
           <span class="muted">
-            No <code>service.version</code>
+            No <code>{by.replace('resource.', '')}</code>
           </span>
         )
       }}
-    >
-      {loaded.error !== undefined && !loaded.loading && <Failure error={loaded.error} retry={loaded.retry} />}
-    </FigureTable>
+    />
+  )
+}
+
+function VersionsAndInstances({ survey }: { survey: Survey }): VNode {
+  const { key, requests, range, activity } = survey
+  const versions = useLoad(key, (signal) => loadCounts(requests, [VERSION], range, signal))
+  const instances = useLoad(key, (signal) => loadInstances(survey, signal))
+  const failed = [versions, instances].find(({ error, loading }) => error !== undefined && !loading)
+  const hasVersions = versions.data?.some((group) => group.key !== 'nil')
+  return (
+    <div class="cards">
+      {failed && <Failure error={failed.error} retry={failed.retry} />}
+      {(hasVersions || !instances.data) && (
+        <Parts
+          title="Version"
+          survey={survey}
+          by={VERSION}
+          groups={versions.data ?? []}
+          chart={activity.versions}
+        />
+      )}
+      {instances.data && (
+        <Parts key={instances.data.by} title="Instance" survey={survey} {...instances.data} />
+      )}
+    </div>
   )
 }
 
@@ -65,7 +101,7 @@ function Neighbours({ service, survey }: { service: string; survey: Survey }): V
   )
 }
 
-/** One service: its requests, versions, endpoints, callers and callees. */
+/** One service: its requests, versions, instances, endpoints, callers and callees. */
 export function ServiceView(): VNode {
   const { id: service, params } = route.value
   const { links } = scope.value
@@ -83,7 +119,7 @@ export function ServiceView(): VNode {
         <a href={link('map', { ...links, q: params['q'], node: `service:${service}` })}>On the map</a>
       </header>
       <Dashboard
-        table={(survey) => <Versions survey={survey} />}
+        table={(survey) => <VersionsAndInstances survey={survey} />}
         more={(survey) => <Neighbours service={service} survey={survey} />}
       />
     </div>

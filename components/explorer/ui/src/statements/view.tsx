@@ -10,11 +10,14 @@ import { Failure } from '../parts/common'
 import { useLoad } from '../parts/load'
 import { inMatchingTraces, spansQuery } from '../query'
 import { link } from '../route'
+import { isConnectionWait } from '../semconv/waits'
 import { anyOf } from '../traceql'
 import { loadEndpoints } from './endpoints'
 import { loadStatements, probeRange } from './load'
 
 const ENDPOINTS = 3
+
+const isWait = ({ labels }: Row): boolean => isConnectionWait(labels['name'] ?? '')
 
 /** The statements that a database gets, the costliest first. */
 export function Statements({ map, database }: { map: ServiceMap; database: MapNode }): VNode {
@@ -44,6 +47,14 @@ export function Statements({ map, database }: { map: ServiceMap; database: MapNo
     const named = all.slice(0, most).map((one) => `${one.name} ×${number(one.calls / one.requests)}`)
     return named.join(', ') + (all.length > most ? ` and ${all.length - most} more` : '')
   }
+  const cell = (row: Row): VNode => (
+    <>
+      <a class="code" href={link('search', { ...links, q: spansQuery(calls, row.key) })}>
+        {row.name}
+      </a>
+      <p class="muted">{endpointsOf(row, ENDPOINTS)}</p>
+    </>
+  )
   return (
     <>
       <GroupTable
@@ -52,20 +63,27 @@ export function Statements({ map, database }: { map: ServiceMap; database: MapNo
         heading="Statement and endpoints"
         cutNote="Statements without percentiles count only their most frequent texts: narrow the filter or the time range."
         loaded={loaded}
-        rows={rows}
+        rows={rows.filter((row) => !isWait(row))}
         fields={[
           ['statement', ({ name }) => name],
           ['endpoints', (row) => endpointsOf(row, Infinity)],
         ]}
-        cell={(row) => (
-          <>
-            <a class="code" href={link('search', { ...links, q: spansQuery(calls, row.key) })}>
-              {row.name}
-            </a>
-            <p class="muted">{endpointsOf(row, ENDPOINTS)}</p>
-          </>
-        )}
+        cell={cell}
       />
+      {rows.some(isWait) && (
+        <GroupTable
+          title="Connection waits"
+          note="Waiting for a pool, or opening a connection. They count as calls only if they fail"
+          heading="Span and endpoints"
+          loaded={loaded}
+          rows={rows.filter(isWait)}
+          fields={[
+            ['span', ({ name }) => name],
+            ['endpoints', (row) => endpointsOf(row, Infinity)],
+          ]}
+          cell={cell}
+        />
+      )}
       {endpoints.error !== undefined && !endpoints.loading && (
         <Failure error={endpoints.error} retry={endpoints.retry} />
       )}

@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest'
-import { otlpRequest } from '../../dev/otlp.mjs'
+import { KIND, otlpRequest } from '../../dev/otlp.mjs'
 import { ODD, oddTraces } from '../../dev/odd.mjs'
 import { buildTrace } from './build'
 import { errorOrigin, FLAG, has, spanId, spanIndex, type TraceData } from './model'
 import { readJson } from './json'
 import { details, hexId, valueText, type TraceAnswer } from './otlp'
 import { skewSummary } from './skew'
-import { foldLevel, keepFlagged, NO_FOLDS, reveal, runOf, visibleRows } from './rows'
+import { foldLevel, keepFlagged, levelsOf, NO_FOLDS, reveal, runOf, visibleRows } from './rows'
 
 const NOW = 1_797_900_000_000
 const build = (id: string): TraceData => {
@@ -171,4 +171,47 @@ test('integers in arrays and maps have all digits and no quotes', () => {
   const values = [{ intValue: '4611686018427387905' }, { stringValue: '1' }, { boolValue: false }, {}]
   const map = { kvlistValue: { values: [{ key: 'a', value: { arrayValue: { values } } }] } }
   expect(valueText(map)).toBe('{"a":[4611686018427387905,"1",false,null]}')
+})
+
+/** Each span is named by its place, from 1. */
+function traceOf(...rows: [parent: number, kind: number, start: number, ms: number][]): TraceData {
+  const id = (n: number): string => String(n).padStart(16, '0')
+  const spans = rows.map(([parent, kind, start, ms], i) => ({
+    traceId: ODD.cycle,
+    spanId: id(i + 1),
+    ...(parent > 0 && { parentSpanId: id(parent) }),
+    service: 'api',
+    name: String(i + 1),
+    kind,
+    start: NOW + start,
+    ms,
+  }))
+  return buildTrace('', readJson(otlpRequest(spans) as TraceAnswer)).trace
+}
+
+test.each([
+  ['producer', 'consumer', true, true],
+  ['producer', 'server', true, true],
+  ['client', 'consumer', true, true],
+  ['server', 'consumer', false, true],
+  ['producer', 'client', false, true],
+  ['producer', 'internal', false, false],
+  ['client', 'server', false, false],
+] as const)('queue time from %s to %s: at its end %s, later %s', (parent, kind, atEnd, later) => {
+  const trace = traceOf([0, KIND[parent], 0, 10], [1, KIND[kind], 10, 1], [1, KIND[kind], 20, 1])
+  expect([1, 2].map((i) => has(trace, i, FLAG.queued))).toEqual([atEnd, later])
+})
+
+test('equal starts are ordered by their ends, and wrappers can be hidden', () => {
+  const trace = traceOf(
+    [0, KIND.server, 0, 50],
+    [1, KIND.internal, 0, 50],
+    [2, KIND.internal, 0, 49],
+    [3, KIND.client, 1, 9],
+    [3, KIND.client, 1, 1],
+  )
+  expect(names(trace)).toEqual(['1', '2', '3', '5', '4'])
+  const folds = { ...NO_FOLDS, unwrapped: true }
+  expect(Array.from(visibleRows(trace, folds), (row) => levelsOf(trace, folds)[row])).toEqual([0, 1, 2, 2])
+  expect([1, 2].map((span) => reveal(trace, folds, span).unwrapped)).toEqual([false, true])
 })

@@ -1,3 +1,4 @@
+import { hasQueueTime } from '../semconv/waits'
 import { writesResponse } from '../semconv/writers'
 import { awaitedIn } from './awaited'
 import { FLAG, has, type TraceData } from './model'
@@ -7,6 +8,9 @@ import { operations } from './operations'
 import { treeOrder } from './order'
 import { criticalPath, selfTimes, treeOf } from './path'
 import { isSkewed } from './skew'
+
+/** The self time that a wrapper may have: either of these. */
+const WRAPPER = { nanos: 2e6, share: 0.05 }
 
 /** Numbers for texts: equal texts have equal numbers. */
 class Texts {
@@ -37,9 +41,11 @@ export function buildTrace(
   spans.forEach(({ start }, i) => {
     rawStart[i] = start === 0n ? 0 : Number(start - base)
   })
+  // Some SDKs start spans at whole milliseconds. Of two with one start, the one that ends first has probably begun first.
+  const byEnd = (a: number, b: number): number => Number((spans[a]?.end ?? 0n) - (spans[b]?.end ?? 0n))
   const byStart = new Uint32Array(count)
     .map((_, i) => i)
-    .sort((a, b) => (rawStart[a] ?? 0) - (rawStart[b] ?? 0) || a - b)
+    .sort((a, b) => (rawStart[a] ?? 0) - (rawStart[b] ?? 0) || byEnd(a, b) || a - b)
   const names = new Texts()
   const services = new Texts()
   const operation = Float64Array.from(spans, ({ name, resource, error }) => {
@@ -79,7 +85,7 @@ export function buildTrace(
     const outside = up >= 0 && (start < (columns.start[up] ?? 0) || start + length > upEnd)
     const above = up < 0 ? undefined : ordered[up]
     const isFailedLeaf = flat.error && KINDS[flat.kind] === 'internal' && parent[i + 1] !== i
-    const isQueued = KINDS[flat.kind] === 'consumer' && KINDS[above?.kind ?? 0] === 'producer'
+    const isQueued = above && hasQueueTime(KINDS[above.kind] ?? '', KINDS[flat.kind] ?? '', start > upEnd)
     columns.flags[i] =
       (isFailedLeaf && writesResponse(flat.name, (key) => flat.attribute(key) !== undefined)
         ? FLAG.writer
@@ -105,6 +111,16 @@ export function buildTrace(
   const tree = treeOf(ordered, columns.start, columns.length)
   const path = criticalPath(tree, awaitedIn(tree, ordered))
   for (const span of path.span) columns.flags[span] = (columns.flags[span] ?? 0) | FLAG.critical
+  const self = selfTimes(tree)
+  ordered.forEach(({ kind, error }, i) => {
+    const isBetween = KINDS[kind] === 'internal' && parent[i] !== -1 && parent[i + 1] === i
+    if (
+      isBetween &&
+      !error &&
+      (self[i] ?? 0) <= Math.max(WRAPPER.nanos, WRAPPER.share * (columns.length[i] ?? 0))
+    )
+      columns.flags[i] = (columns.flags[i] ?? 0) | FLAG.wrapper
+  })
   const trace: Omit<TraceData, 'operations'> = {
     ...columns,
     id,
@@ -115,7 +131,7 @@ export function buildTrace(
     strings: names.list,
     services: services.list,
     roots,
-    self: selfTimes(tree),
+    self,
     parent,
     depth,
     run,

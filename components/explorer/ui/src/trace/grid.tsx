@@ -12,7 +12,7 @@ import { Divider, useShare } from './divider'
 import { focusDetails, useFocus } from './focus'
 import { FLAG, has, type TraceData } from './model'
 import { calleeOf } from './operations'
-import { isRun, rowSpan, runOf } from './rows'
+import { isRun, rowSpan, runOf, shownSpan } from './rows'
 import { skewOf } from './skew'
 import type { TraceState } from './state'
 import { isSlow, operationKey } from './typical'
@@ -42,9 +42,18 @@ function targetOf(targets: Map<number, string>, trace: TraceData, row: number): 
   return shared && shared !== whole ? `${shared}…` : shared
 }
 
+/** The status code of a row. A run has one if its members agree. */
+function codeOf(codes: Map<number, string>, trace: TraceData, row: number): string | undefined {
+  const first = rowSpan(row)
+  const code = codes.get(first)
+  if (code && isRun(row))
+    for (let i = 1; i < (trace.run[first] ?? 0); i++) if (codes.get(first + i) !== code) return undefined
+  return code
+}
+
 function Name({ trace, row, state }: { trace: TraceData; row: number; state: TraceState }): VNode {
   const index = rowSpan(row)
-  const depth = trace.depth[index] ?? 0
+  const depth = state.levels.value[index] ?? 0
   const service = trace.services[trace.service[index] ?? 0] ?? ''
   const name = trace.strings[trace.name[index] ?? 0] ?? ''
   const note = trace.notes?.[index]
@@ -55,6 +64,7 @@ function Name({ trace, row, state }: { trace: TraceData; row: number; state: Tra
   const target =
     targetOf(state.targets.value, trace, row) ||
     (/^(HTTP )?[A-Z]+$/.test(name) ? trace.services[calleeOf(trace, index)] : '')
+  const code = codeOf(state.codes.value, trace, row)
   if (note && isGap(trace, row))
     return (
       <div class="name gap" role="gridcell" style={{ '--level': Math.min(depth, LEVELS) }}>
@@ -95,6 +105,11 @@ function Name({ trace, row, state }: { trace: TraceData; row: number; state: Tra
         {target && <span class="target">→ {target} </span>}
         <span class="muted">{target ? `from ${service}` : service}</span>
       </span>
+      {code && (
+        <span class={`status-code ${has(trace, index, FLAG.error) ? 'error-text' : 'muted'}`} title={code}>
+          {code.replace(/^HTTP | status/, '')}
+        </span>
+      )}
       {note && folded && note.errors > 0 && (
         <span class="below error-text">{count(note.errors, 'error')}</span>
       )}
@@ -132,7 +147,7 @@ function Row({ state, trace, place }: { state: TraceState; trace: TraceData; pla
       class={`row ${state.active.value === row ? 'active' : ''} ${matched ? 'match' : ''}`}
       style={{ top: `${place * ROW}px` }}
       aria-rowindex={place + 2}
-      aria-level={(trace.depth[index] ?? 0) + 1}
+      aria-level={(state.levels.value[index] ?? 0) + 1}
       aria-selected={state.active.value === row}
       {...(expandable ? { 'aria-expanded': !isRun(row) && !state.folds.value.folded.has(index) } : {})}
       onClick={() => {
@@ -187,7 +202,8 @@ function onKey(state: TraceState, page: number, event: KeyboardEvent): boolean {
       const first = isRun(row) ? -1 : runOf(trace, index)
       if (open) state.toggle(row)
       else if (first >= 0) state.closeRun(first)
-      else if ((trace.parent[index] ?? -1) >= 0) move(rows.indexOf(trace.parent[index] ?? 0))
+      else if ((trace.parent[index] ?? -1) >= 0)
+        move(rows.indexOf(shownSpan(trace, state.folds.value, trace.parent[index] ?? 0)))
     },
     Enter: () => (gap ? state.toggle(row) : focusDetails()),
     n: () => state.nextMatch(1),

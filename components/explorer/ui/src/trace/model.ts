@@ -15,8 +15,10 @@ export const FLAG = {
   linked: 128,
   /** It has failed, but only writes the response. */
   writer: 256,
-  /** A consumer whose parent is a producer. */
+  /** It has a queue time. */
   queued: 512,
+  /** An internal span that has children, no error and hardly any self time. */
+  wrapper: 1024,
 } as const
 
 /**

@@ -35,7 +35,7 @@ export type Answer =
   | { type: 'details'; details: SpanDetails }
   | { type: 'found'; spans: Uint32Array }
   | { type: 'agent'; tools: number[]; usages: Map<number, Usage> }
-  | { type: 'targets'; targets: Map<number, string> }
+  | { type: 'targets'; targets: Map<number, string>; codes: Map<number, string> }
   | { type: 'resources'; resources: Resources }
   | { type: 'json'; blob: Blob }
   | { type: 'failed'; status: number; text: string; retryAfter: number }

@@ -1,4 +1,4 @@
-import { has, type TraceData } from './model'
+import { FLAG, has, type TraceData } from './model'
 
 /** What the tree shows: which spans are folded, which runs are unfolded, and a selection of spans. */
 export interface Folds {
@@ -6,20 +6,26 @@ export interface Folds {
   openRuns: ReadonlySet<number>
   /** 1 for spans that are kept, or null for all. */
   keep: Uint8Array | null
+  /** Wrappers have no rows, and their children move up. */
+  unwrapped: boolean
 }
 
-export const NO_FOLDS: Folds = { folded: new Set(), openRuns: new Set(), keep: null }
+export const NO_FOLDS: Folds = { folded: new Set(), openRuns: new Set(), keep: null, unwrapped: false }
 
 /** A row is a span, or a run of equal siblings that is told by its first member: `-1 - first`. */
 export const isRun = (row: number): boolean => row < 0
 export const rowSpan = (row: number): number => (row < 0 ? -1 - row : row)
 
-export function visibleRows(trace: TraceData, { folded, openRuns, keep }: Folds): Int32Array {
+export function visibleRows(trace: TraceData, { folded, openRuns, keep, unwrapped }: Folds): Int32Array {
   const rows = new Int32Array(trace.count + 1)
   let length = 0
   for (let i = 0; i < trace.count;) {
     if (keep && !keep[i]) {
       i = trace.end[i] ?? trace.count
+      continue
+    }
+    if (unwrapped && has(trace, i, FLAG.wrapper)) {
+      i++
       continue
     }
     const run = trace.run[i] ?? 0
@@ -32,6 +38,24 @@ export function visibleRows(trace: TraceData, { folded, openRuns, keep }: Folds)
     i = folded.has(i) ? (trace.end[i] ?? trace.count) : i + 1
   }
   return rows.slice(0, length)
+}
+
+/** The depth of each span among those that have rows. */
+export function levelsOf(trace: TraceData, { unwrapped }: Folds): Uint32Array {
+  if (!unwrapped) return trace.depth
+  const levels = new Uint32Array(trace.count)
+  trace.parent.forEach((up, i) => {
+    if (up >= 0) levels[i] = (levels[up] ?? 0) + Number(!has(trace, up, FLAG.wrapper))
+  })
+  return levels
+}
+
+/** A span or, for a hidden wrapper, the next one above it that has a row. */
+export function shownSpan(trace: TraceData, { unwrapped }: Folds, index: number): number {
+  if (!unwrapped) return index
+  let span = index
+  while (has(trace, span, FLAG.wrapper)) span = trace.parent[span] ?? -1
+  return span
 }
 
 /** Spans that have one of the flags, and their ancestors. */
@@ -51,7 +75,7 @@ export function reveal(trace: TraceData, folds: Folds, index: number): Folds {
   const first = runOf(trace, index)
   const openRuns = first < 0 ? folds.openRuns : new Set(folds.openRuns).add(first)
   const keep = folds.keep && !folds.keep[index] ? null : folds.keep
-  return { folded, openRuns, keep }
+  return { folded, openRuns, keep, unwrapped: folds.unwrapped && !has(trace, index, FLAG.wrapper) }
 }
 
 /** The first member of the run that the span is in, or -1. */
@@ -73,14 +97,15 @@ export function foldLevel(trace: TraceData, folds: Folds, direction: 'fold' | 'o
   const candidates = Array.from(rows).filter(
     (row) => row >= 0 && hasChildren(row) && folds.folded.has(row) === (direction === 'open'),
   )
-  const depths = candidates.map((row) => trace.depth[row] ?? 0)
+  const levels = levelsOf(trace, folds)
+  const depths = candidates.map((row) => levels[row] ?? 0)
   const level =
     direction === 'fold'
       ? depths.reduce((a, b) => Math.max(a, b), 0)
       : depths.reduce((a, b) => Math.min(a, b), Infinity)
   const folded = new Set(folds.folded)
   for (const row of candidates) {
-    if (trace.depth[row] !== level) continue
+    if (levels[row] !== level) continue
     if (direction === 'fold') folded.add(row)
     else folded.delete(row)
   }

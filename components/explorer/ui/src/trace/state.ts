@@ -11,7 +11,17 @@ import { errorOrigin, FLAG, has, spanId, spanIndex, type SpanDetails, type Trace
 import { openTrace } from './open'
 import { calleeOf } from './operations'
 import type { Outline } from './outline/outline'
-import { isRun, keepFlagged, NO_FOLDS, reveal, rowSpan, visibleRows, type Folds } from './rows'
+import {
+  isRun,
+  keepFlagged,
+  levelsOf,
+  NO_FOLDS,
+  reveal,
+  rowSpan,
+  shownSpan,
+  visibleRows,
+  type Folds,
+} from './rows'
 import type { Typical } from './typical'
 
 export type Loading =
@@ -80,10 +90,15 @@ export class TraceState {
   readonly callCount = computed(() => this.outline.value?.summary.llmSpanCount ?? this.calls.value?.length)
   /** Whom client spans call. */
   readonly targets = signal(new Map<number, string>())
+  /** The status codes of HTTP and RPC. */
+  readonly codes = signal(new Map<number, string>())
   readonly finder = signal<Finder | null>(null)
   readonly folds = signal<Folds>(NO_FOLDS)
   readonly rows = computed(() =>
     this.trace.value ? visibleRows(this.trace.value, this.folds.value) : new Int32Array(),
+  )
+  readonly levels = computed(() =>
+    this.trace.value ? levelsOf(this.trace.value, this.folds.value) : new Uint32Array(),
   )
   /** The row that the keyboard is at; a run's rows are negative. */
   readonly active = signal(0)
@@ -184,6 +199,7 @@ export class TraceState {
       this.outline.value = outline
       this.calls.value = null
       this.targets.value = new Map()
+      this.codes.value = new Map()
       this.outlined.value = outlined
       this.folds.value = NO_FOLDS
       this.details.value = null
@@ -193,7 +209,8 @@ export class TraceState {
       this.restore()
     })
     if (!trace) return
-    void this.client.ask({ type: 'targets' }, 'targets').then(({ targets }) => {
+    void this.client.ask({ type: 'targets' }, 'targets').then(({ targets, codes }) => {
+      if (trace === this.trace.peek() && codes.size > 0) this.codes.value = codes
       if (trace === this.trace.peek() && targets.size > 0) this.targets.value = targets
     })
     void this.client.ask({ type: 'calls' }, 'found').then(({ spans }) => {
@@ -214,6 +231,7 @@ export class TraceState {
       panel: implied ? undefined : this.panel.value,
       zoom: to - from < (trace?.duration ?? 0) ? `${Math.floor(from)}-${Math.ceil(to)}` : undefined,
       find: this.findsRemotely.value ? this.searched.value : this.findText.value.trim(),
+      wrappers: this.folds.value.unwrapped ? 'hide' : undefined,
       only: ONLY.find(([, flag]) => flag === this.only.value)?.[0],
     }
   }
@@ -231,7 +249,16 @@ export class TraceState {
   restore(): void {
     const trace = this.trace.peek()
     if (!trace || sourceOf(route.peek()) !== this.source) return
-    const { span = '', panel, zoom = '', find = '', only, callee, with: other } = route.peek().params
+    const {
+      span = '',
+      panel,
+      zoom = '',
+      find = '',
+      only,
+      wrappers,
+      callee,
+      with: other,
+    } = route.peek().params
     const all = Math.max(trace.duration, 1)
     const [from = 0, to = 0] = zoom.split('-').map(Number)
     const flag = ONLY.find(([name]) => name === only)?.[1] ?? 0
@@ -246,7 +273,11 @@ export class TraceState {
       this.matches.value = null
       if (outline) return this.restoreOutline(outline, span)
       this.only.value = flagged < 0 ? null : flag
-      this.folds.value = { ...this.folds.value, keep: flagged < 0 ? null : keepFlagged(trace, flag) }
+      this.folds.value = {
+        ...this.folds.value,
+        unwrapped: wrappers === 'hide',
+        keep: flagged < 0 ? null : keepFlagged(trace, flag),
+      }
       this.go(asked >= 0 ? asked : Math.max(0, flag === FLAG.critical ? flagged : origin))
     })
     if (outline) return
@@ -317,6 +348,14 @@ export class TraceState {
     openRuns.delete(first)
     this.folds.value = { ...this.folds.value, openRuns }
     this.select(-1 - first)
+  }
+
+  hideWrappers(unwrapped: boolean): void {
+    const trace = this.trace.value
+    if (!trace) return
+    this.folds.value = { ...this.folds.value, unwrapped }
+    if (!this.rows.value.includes(this.active.value))
+      this.go(shownSpan(trace, this.folds.value, rowSpan(this.active.value)))
   }
 
   /** Shows only spans with a flag, and what is above them. */

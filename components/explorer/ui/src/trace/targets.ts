@@ -1,4 +1,5 @@
 // Whom client spans call. Their names often don't say: `GET`, `SELECT`.
+import { codeOf } from '../semconv/codes'
 import {
   CALLEE,
   DATABASE_NAME,
@@ -11,10 +12,11 @@ import {
 import { valueText } from './otlp'
 import type { FlatSpan } from './span'
 
-const [CLIENT, PRODUCER] = [3, 4]
+const [SERVER, CLIENT, PRODUCER] = [2, 3, 4]
 /** Later client spans of a trace get none: the worker must soon be free for other requests. */
 const MAX_SPANS = 10_000
 const MAX_CHARACTERS = 200
+const MAX_CODE = 32
 const PEERS = [...MESSAGING_DESTINATION, ...CALLEE, ...HOST, ...DATABASE_NAME]
 
 const includes = (text: string, part: string): boolean => text.toLowerCase().includes(part.toLowerCase())
@@ -42,4 +44,16 @@ export function targetsOf(spans: FlatSpan[]): Map<number, string> {
     if (target) targets.set(place, target.slice(0, MAX_CHARACTERS))
   })
   return targets
+}
+
+/** The status codes of calls and their handlers, by the span's place. */
+export function codesOf(spans: FlatSpan[]): Map<number, string> {
+  const codes = new Map<number, string>()
+  let left = MAX_SPANS
+  spans.forEach((span, place) => {
+    const mayHaveCode = span.kind === CLIENT || span.kind === SERVER || span.error
+    const code = mayHaveCode && left-- > 0 && codeOf((key) => valueText(span.attribute(key)))
+    if (code) codes.set(place, code.slice(0, MAX_CODE))
+  })
+  return codes
 }

@@ -136,6 +136,15 @@ export function Toolbar({ state }: { state: TraceState }): VNode {
           >
             Critical path
           </Toggle>
+          {trace?.flags.some((flags) => flags & FLAG.wrapper) && (
+            <Toggle
+              on={state.folds.value.unwrapped}
+              onChange={(on) => state.hideWrappers(on)}
+              title="Hides internal spans that have children, no error and hardly any self time, such as middleware"
+            >
+              Hide wrappers
+            </Toggle>
+          )}
         </>
       )}
       <Toggle

@@ -14,7 +14,7 @@ import { readJson, writeJson } from './json'
 import { details, valueText, type TraceAnswer } from './otlp'
 import { resourcesOf } from './resources'
 import type { FlatSpan, Spans } from './span'
-import { targetsOf } from './targets'
+import { codesOf, targetsOf } from './targets'
 import type { Answer, Numbered, Request } from './protocol'
 
 const OUTLINED = parseConditions('span.access.redacted=true')?.terms ?? []
@@ -148,7 +148,7 @@ async function answer(request: Request): Promise<Answer> {
     case 'agent':
       return agent()
     case 'targets':
-      return { type: 'targets', targets: targetsOf(spans) }
+      return { type: 'targets', targets: targetsOf(spans), codes: codesOf(spans) }
     case 'resources':
       return { type: 'resources', resources: resourcesOf(spans) }
     case 'json':

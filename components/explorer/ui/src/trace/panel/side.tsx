@@ -4,6 +4,7 @@ import { useEffect, useMemo, useRef } from 'preact/hooks'
 import { count, duration, shortened, timestamp } from '../../format'
 import { CopyButton, serviceClass, Toggle } from '../../parts/common'
 import { Icon } from '../../parts/icon'
+import { codeOf } from '../../semconv/codes'
 import { settings } from '../../server'
 import { around, ServiceLink, serviceName } from '../../service/link'
 import { attributeLimits } from '../../tenants'
@@ -132,6 +133,15 @@ function exceptionOf({ events }: SpanDetails): string {
   return shortened(parts.filter(Boolean).join(': '))
 }
 
+function failureOf(details: SpanDetails): string {
+  const code = codeOf((name) => details.attributes.find(({ key }) => key === name)?.value)
+  return (
+    details.statusMessage ||
+    exceptionOf(details) ||
+    (code ? `Failed with ${code}` : 'Failed, without a message')
+  )
+}
+
 function Span(props: { state: TraceState; trace: TraceData; details: SpanDetails; display: Display }): VNode {
   const { state, trace, details, display } = props
   const external = settings.value ? externalLinks(settings.value, details, trace.startMs) : []
@@ -154,8 +164,7 @@ function Span(props: { state: TraceState; trace: TraceData; details: SpanDetails
         <h2>{details.name || 'unnamed'}</h2>
         {details.status === 'error' && (
           <p class="error-text">
-            <Icon name="alert" />{' '}
-            <Text text={details.statusMessage || exceptionOf(details) || 'Failed, without a message'} />
+            <Icon name="alert" /> <Text text={failureOf(details)} />
           </p>
         )}
       </header>

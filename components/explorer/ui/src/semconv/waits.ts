@@ -1,0 +1,24 @@
+// Spans that wait for a connection, and spans that have waited in a queue.
+import { plainPattern, quote } from '../traceql'
+import { CONNECT_NAMES, POOL_WAIT_PATTERNS } from './table'
+
+const patternOf = (names: string[]): string =>
+  names.map((name) => plainPattern(name).replace(/^\\\*/, '.*')).join('|')
+
+/** The literal of a pattern for the names of spans that only open a connection. */
+export const CONNECTS: string = quote(patternOf(CONNECT_NAMES))
+
+const WAITS = patternOf([...CONNECT_NAMES, ...POOL_WAIT_PATTERNS])
+
+/** Whether a span of this name opens a connection, or waits for one of a pool. */
+export const isConnectionWait = (name: string): boolean => new RegExp(`^(?:${WAITS})$`).test(name)
+export const NO_CONNECTION_WAIT: string = `name !~ ${quote(WAITS)}`
+
+/** The spans that can have a queue time. */
+export const RECEIVERS = '(kind = consumer || ((kind = server || kind = client) && parent:kind = producer))'
+
+/** The rule of `span:queueTime`. Unless a span starts after its parent's end, it may be a mere step of that parent. */
+export function hasQueueTime(parentKind: string, kind: string, isAfter: boolean): boolean {
+  if (kind === 'consumer') return isAfter || parentKind === 'producer' || parentKind === 'client'
+  return parentKind === 'producer' && (kind === 'server' || (kind === 'client' && isAfter))
+}
