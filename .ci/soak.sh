@@ -10,6 +10,7 @@ parity        one process, three replicas and the microservices answer generated
 upgrade       rolling upgrades from the last release and rollbacks, of microservices and of three replicas
 processes     the other ignored tests with real processes: rolling restarts, brokers that go away, an incident
 measurements  all ignored tests that no other part has: a simulated month, the bias of sampling, timings
+causes        recorded faults of real applications get their cause, and healthy ranges none
 peers         glommio, a newer Prometheus and the OpenTelemetry Collector
 instructions  instruction counts of the hot loops
 openapi       the description of the API against real responses, and a generated client
@@ -178,6 +179,11 @@ soak_explorer() {
   prepare_tests
   npm ci --prefix components/explorer/ui --no-fund --no-audit
   VIVACE_BIN="$target/debug/vivace" npm run --prefix components/explorer/ui test:browser
+}
+
+soak_causes() {
+  prepare_tests
+  python3 -B bench/causes/score.py "$target/debug/vivace" bench/causes/recordings/*.json.xz
 }
 
 soak_instructions() { instruction_counts; }

@@ -1861,6 +1861,14 @@ components:
         errorRatio: {<<: *number, description: The share of the requests whose root has failed.}
         baselineErrorRatio: *number
         minor: {type: boolean, description: "The change is brief, or small for the requests that it affects."}
+        harm:
+          type: object
+          description: What the average request has lost against the baseline's requests of the same endpoint. Present if something has changed.
+          properties:
+            addedSeconds: {<<: *number, description: "Its own time, and that of processing its messages."}
+            addedQueueSeconds: *number
+            addedErrorRatio: {<<: *number, description: Failed requests and messages.}
+            explainedShare: {<<: *number, description: "How much of all this the listed findings account for, from 0 to 1."}
         truncated: {type: boolean, description: There were too many operations to compare all.}
         causes: {type: array, description: The most likely first. Empty unless something has changed., items: {$ref: "#/components/schemas/Cause"}}
         criticalPath: {type: array, items: {$ref: "#/components/schemas/CriticalTime"}}
@@ -1886,11 +1894,15 @@ components:
         kind: *string
         baseline: {<<: *number, description: "Typical seconds, or the error ratio."}
         observed: *number
+        baselineMean: {<<: *number, description: "The same as a mean, which shows a slow tail."}
+        observedMean: *number
+        silent: {type: boolean, description: The operation has no spans any more. The error ratio is that of the requests that it should have had.}
         minor: {type: boolean}
         earlier: {type: array, description: Its earlier occurrences., items: {$ref: "#/components/schemas/Period"}}
         deploy: {$ref: "#/components/schemas/Deploy"}
         message: *string
         series: {type: array, description: Pairs of Unix seconds and the signal's value., items: {type: array, items: *number}}
+        meanSeries: {type: array, description: The same as means. Absent for errors., items: {type: array, items: *number}}
     AttributesResponse:
       type: object
       required: [traces, baselineTraces, attributes]
@@ -1905,6 +1917,7 @@ components:
       properties:
         attribute: {type: string, description: A field of TraceQL.}
         value: *string
+        service: {type: string, description: "For a value that names an instance, whose it is."}
         condition: {type: string, description: A condition of TraceQL for the spans with this value.}
         share: {<<: *number, description: Of the affected traces.}
         baselineShare: {<<: *number, description: Of the others.}
@@ -1921,7 +1934,12 @@ components:
       required: [type, service, operation, baseline, observed, unit, message, query]
       properties:
         type: {type: string, enum: [self_time, call_gap, call_count, errors, queue_time]}
+        detail: {type: string, enum: [connection_pool, moved_calls, critical_time, silent]}
         <<: &comparison
+          competingEndpoint:
+            type: object
+            description: A root operation that is new or much busier. A finding shares its service or peer with it, and a critical time has only its spans.
+            properties: {service: *string, operation: *string, growth: {<<: *number, description: Its growth against that of the typical endpoint. Absent if it is new.}}
           service: *string
           operation: *string
           kind: *string
@@ -1940,10 +1958,16 @@ components:
         statement: {type: string, description: The database statement of most of its spans.}
         exception: {type: string, description: The exception of most of its spans.}
         attributes: *distinctive
+        newValues: {<<: *distinctive, description: "Of the first finding, values that the operation's traces in the baseline lack."}
+        url: {type: string, description: "What most of its client spans request, without the query."}
+        retries:
+          type: object
+          description: The mean number of attempts for one call, and the pauses between them together.
+          properties: {attempts: *number, baselineAttempts: *number, backoffSeconds: *number}
         concentratedIn: {type: object, properties: {attribute: *string, value: *string, share: *number}}
         message: *string
     CriticalTime: {type: object, required: [service, operation, baseline, observed], properties: {<<: *comparison, baselineExamples: *traceIds}}
-    Deploy: {type: object, required: [service, version, firstSeenAt], properties: {service: *string, version: *string, firstSeenAt: *seconds}}
+    Deploy: {type: object, required: [service, version, firstSeenAt], properties: {service: *string, version: *string, firstSeenAt: *seconds, rollback: {type: boolean, description: It ran earlier in the range and has come back.}}}
 
     JsonRpcMessage:
       type: object

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 
-use vivace_causes::{Cause, FindingType, Summary, rank};
+use vivace_causes::{Cause, FindingDetail, FindingType, Summary, rank};
 
 use crate::limits::{
     BASELINE_BYTES, BASELINE_INTERVAL, BASELINE_SAMPLES, HISTORY, INCIDENT_BYTES, INTERVAL,
@@ -121,11 +121,12 @@ impl Rankings {
         self.0.entry((before, after)).or_insert_with(|| {
             let baseline = history.sum(before.saturating_sub(BASELINE_SAMPLES)..before);
             let mut causes = rank(&baseline, &history.sum(after..samples.len())).causes;
-            // Episodes are about durations and errors, and release 0.3 could not read an incident with this type.
+            // Episodes are about durations and errors, and release 0.3 could not read an incident with a queue time.
             causes.retain_mut(|cause| {
-                cause
-                    .findings
-                    .retain(|finding| finding.r#type != FindingType::QueueTime);
+                cause.findings.retain(|finding| {
+                    finding.r#type != FindingType::QueueTime
+                        && finding.detail != Some(FindingDetail::Silent)
+                });
                 !cause.findings.is_empty()
             });
             // Most of these traces are dropped within minutes, and others may be redacted.

@@ -2,7 +2,7 @@
 //!
 //! Counts by value would grow with every unique ID. A summary keeps the attributes of a fixed number of traces instead.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rkyv::{Archive, Deserialize, Serialize};
 use vivace_semconv::keys::PEER_PORT;
@@ -20,6 +20,40 @@ const FALSE_ALARMS: f64 = 0.01;
 /// By how much a value's share of the affected traces must exceed its share of the others.
 const LEAST_LEAD: f64 = 0.1;
 const LISTED_VALUES: usize = 10;
+/// A value is new if at least half of the affected traces have it, and at most this share of the baseline.
+const NEW_SHARE: f64 = 0.05;
+/// How the keys begin that say where a span ran or what it called, the best name for that first.
+const INSTANCE_KEYS: [&str; 16] = [
+    "k8s.pod.name",
+    "service.instance.id",
+    "host.name",
+    "k8s.pod.",
+    "k8s.node.",
+    "container.",
+    "host.",
+    "server.",
+    "http.host",
+    "net.",
+    "network.",
+    "process.",
+    "os.",
+    "telemetry.",
+    "url.",
+    "http.url",
+];
+/// Stands between such a key of a resource and the name of its service.
+const SERVICE_SEPARATOR: char = '\x1f';
+
+/// Returns the position of a key among [`INSTANCE_KEYS`].
+fn instance_rank(key: &[u8]) -> Option<usize> {
+    INSTANCE_KEYS
+        .iter()
+        .position(|prefix| key.starts_with(prefix.as_bytes()))
+}
+
+fn hash_of(scope: ValueScope, key: &[u8], text: &[u8], is_string: bool) -> u64 {
+    xxh64(text, xxh64(key, 2 * scope as u64 + u64::from(is_string)))
+}
 
 /// Two TraceQL queries. Traces that match `affected` are compared with those that match only `all`.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
@@ -85,7 +119,7 @@ impl Profile {
         {
             return;
         }
-        let hash = xxh64(text, xxh64(key, 2 * scope as u64 + u64::from(is_string)));
+        let hash = hash_of(scope, key, text, is_string);
         if let Err(at @ ..PROFILE_VALUES) = self.values.binary_search_by_key(&hash, |known| known.0)
         {
             let value = self.is_affected.then(|| {
@@ -102,7 +136,26 @@ impl Profile {
         }
     }
 
-    /// Sets the database statement and the exception of the affected span. Either may be empty.
+    /// Adds a value of a resource. One that names an instance keeps its `service`, unless that is empty.
+    pub fn add_of_resource(&mut self, service: &[u8], key: &[u8], text: &[u8], is_string: bool) {
+        match instance_rank(key).is_some() && !service.is_empty() {
+            true => self.add(
+                ValueScope::Resource,
+                &[key, &[SERVICE_SEPARATOR as u8], service].concat(),
+                text,
+                is_string,
+            ),
+            false => self.add(ValueScope::Resource, key, text, is_string),
+        }
+    }
+
+    fn has(&self, hash: u64) -> bool {
+        self.values
+            .binary_search_by_key(&hash, |known| known.0)
+            .is_ok()
+    }
+
+    /// Sets the database statement or the URL, and the exception of the affected span. Either may be empty.
     pub fn describe(&mut self, statement: &str, exception: &str) {
         (self.statement, self.exception) =
             (cut(statement, STATEMENT_BYTES), cut(exception, NAME_BYTES));
@@ -135,6 +188,9 @@ pub struct AttributeValue {
     /// A field of TraceQL.
     pub attribute: String,
     pub value: String,
+    /// For a value that names an instance: whose it is.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub service: String,
     /// A condition of TraceQL that selects the spans with the value.
     pub condition: String,
     pub share: f64,
@@ -155,11 +211,15 @@ pub struct AttributeReport {
 
 impl Value {
     fn report(&self, [baseline_share, share]: [f64; 2]) -> AttributeValue {
+        let (key, service) = self
+            .key
+            .split_once(SERVICE_SEPARATOR)
+            .unwrap_or((&self.key, ""));
         let field = |scope: Scope| {
             Field::Attribute(Attribute {
                 scope,
                 parent: false,
-                key: (*self.key).into(),
+                key: key.into(),
             })
             .to_string()
         };
@@ -175,11 +235,74 @@ impl Value {
             },
             attribute,
             value: self.text.to_string(),
+            service: service.to_owned(),
             share,
             baseline_share,
             symptom: self.scope == ValueScope::Span && restates_failure(&self.key, &self.text),
         }
     }
+}
+
+/// How often the traces of both sides have a value.
+struct ValueCounts<'p> {
+    value: &'p Value,
+    weights: [f64; 2],
+    /// It is equal for values that the same traces have.
+    traces_digest: u64,
+}
+
+/// Returns the values that the second side has clearly more often, among those whose hash `is_wanted`. Symptoms come last.
+fn distinctive(sides: [&[Profile]; 2], is_wanted: &dyn Fn(u64) -> bool) -> Vec<AttributeValue> {
+    let mut values: BTreeMap<u64, ValueCounts<'_>> = BTreeMap::new();
+    let mut totals: [Weights; 2] = Default::default();
+    for side in [1, 0] {
+        for profile in sides[side] {
+            totals[side].observe(profile.weight);
+            for (hash, value) in &profile.values {
+                if let Some(value) = value {
+                    values.entry(*hash).or_insert(ValueCounts {
+                        value,
+                        weights: [0.0; 2],
+                        traces_digest: 0,
+                    });
+                }
+                values.entry(*hash).and_modify(|counts| {
+                    counts.weights[side] += profile.weight as f64;
+                    counts.traces_digest = counts.traces_digest.rotate_left(7) ^ profile.order;
+                });
+            }
+        }
+    }
+    let sizes = totals
+        .each_ref()
+        .map(|side| side.sum as f64 / side.typical());
+    let shares = |counts: &ValueCounts<'_>| {
+        [0, 1].map(|side| counts.weights[side] / totals[side].sum as f64)
+    };
+    let lead = |counts: &ValueCounts<'_>| shares(counts)[1] - shares(counts)[0];
+    let tests = values.len() as f64;
+    values.retain(|hash, counts| {
+        let mut events = Events::default();
+        events.add(sizes, shares(counts));
+        lead(counts) >= LEAST_LEAD && p_value(events.z()) * tests < FALSE_ALARMS && is_wanted(*hash)
+    });
+    let rank = |counts: &ValueCounts<'_>| instance_rank(counts.value.key.as_bytes());
+    let mut values = Vec::from_iter(values.into_values());
+    values.cold_sort_by(|a, b| {
+        lead(b)
+            .total_cmp(&lead(a))
+            .then_with(|| (rank(a), a.value).cmp(&(rank(b), b.value)))
+    });
+    // A port, a process ID and a pod all say "this instance".
+    let mut named = BTreeSet::new();
+    values.retain(|counts| rank(counts).is_none() || named.insert(counts.traces_digest));
+    let mut values = Vec::from_iter(
+        values
+            .iter()
+            .map(|counts| counts.value.report(shares(counts))),
+    );
+    values.cold_sort_by_key(|value| value.symptom);
+    values
 }
 
 impl Profiles {
@@ -219,51 +342,36 @@ impl Profiles {
     }
 
     pub fn report(&self) -> AttributeReport {
-        let mut values: BTreeMap<u64, (&Value, [f64; 2])> = BTreeMap::new();
-        let mut totals: [Weights; 2] = Default::default();
-        for side in [1, 0] {
-            for profile in &self.sides[side] {
-                totals[side].observe(profile.weight);
-                for (hash, value) in &profile.values {
-                    if let Some(value) = value {
-                        values.entry(*hash).or_insert((value, [0.0; 2]));
-                    }
-                    values
-                        .entry(*hash)
-                        .and_modify(|(_, weights)| weights[side] += profile.weight as f64);
-                }
-            }
-        }
-        let sizes = totals
-            .each_ref()
-            .map(|side| side.sum as f64 / side.typical());
-        let tests = values.len() as f64;
-        let distinctive = values.into_values().filter_map(|(value, weights)| {
-            let (mut events, shares) = (
-                Events::default(),
-                [0, 1].map(|side| weights[side] / totals[side].sum as f64),
-            );
-            events.add(sizes, shares);
-            (shares[1] - shares[0] >= LEAST_LEAD && p_value(events.z()) * tests < FALSE_ALARMS)
-                .then_some((value, shares))
-        });
-        let mut distinctive: Vec<_> = distinctive.collect();
-        distinctive.cold_sort_by(|(a, of_a), (b, of_b)| {
-            (of_b[1] - of_b[0])
-                .total_cmp(&(of_a[1] - of_a[0]))
-                .then_with(|| a.cmp(b))
-        });
-        let mut attributes: Vec<_> = distinctive
-            .into_iter()
-            .map(|(value, shares)| value.report(shares))
-            .collect();
-        attributes.cold_sort_by_key(|value| value.symptom);
-        attributes.truncate(LISTED_VALUES);
         AttributeReport {
-            traces: totals[1].traces,
-            baseline_traces: totals[0].traces,
-            attributes,
+            traces: self.sides[1].len() as u64,
+            baseline_traces: self.sides[0].len() as u64,
+            attributes: self.distinctive_values(None),
         }
+    }
+
+    /// Leaves out what all traces of the affected `endpoint` have, which would only say that they are no other endpoint's.
+    pub(crate) fn distinctive_values(&self, endpoint: Option<&str>) -> Vec<AttributeValue> {
+        let name = endpoint.map(|name| hash_of(ValueScope::Name, b"", name.as_bytes(), true));
+        let of_endpoint = Vec::from_iter(
+            self.sides
+                .iter()
+                .flatten()
+                .filter(|profile| name.is_some_and(|name| profile.has(name))),
+        );
+        let mut values = distinctive([&self.sides[0], &self.sides[1]], &|hash| {
+            of_endpoint.is_empty() || !of_endpoint.iter().all(|profile| profile.has(hash))
+        });
+        values.truncate(LISTED_VALUES);
+        values
+    }
+
+    /// Compares the affected traces with the unaffected ones of the baseline. Any restart brings new instances, so these do not count.
+    pub(crate) fn values_new_since(&self, baseline: &Self) -> Vec<AttributeValue> {
+        let mut values = distinctive([&baseline.sides[0], &self.sides[1]], &|_| true);
+        values.retain(|one| {
+            one.share >= 0.5 && one.baseline_share <= NEW_SHARE && one.service.is_empty()
+        });
+        values
     }
 
     /// Returns a statement that at least half of the affected spans have, apart from its literals.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::evidence::Evidence;
-use crate::record::PLACE_ATTRIBUTES;
+use crate::record::{INSTANCE_ATTRIBUTE, PLACE_ATTRIBUTES};
 use crate::report::{Concentration, FindingType};
 use crate::summary::{Site, Summary};
 
@@ -98,6 +98,10 @@ pub(crate) fn concentration(
                     .as_ref()
                     .map_or(LEAST_LEAD, |(known, _)| known + FINER_LEAD)
             {
+                let (attribute, value) = value
+                    .split_once('=')
+                    .filter(|(key, _)| *key == INSTANCE_ATTRIBUTE)
+                    .unwrap_or((attribute, value));
                 let (attribute, value) = (attribute.to_owned(), value.to_owned());
                 best = Some((
                     lead,

@@ -17,6 +17,8 @@ pub(crate) struct Node {
     pub has_failure_below: bool,
     /// It repeats an attempt that its callee failed or rejected.
     pub is_retry: bool,
+    /// For a retry: the time since the end of that attempt.
+    pub pause: u64,
     /// The time between such attempts among its children.
     pub backoff: u64,
     /// If it has children that outlive it by far: its time in which no other child runs.
@@ -41,7 +43,7 @@ pub(crate) struct Children {
 }
 
 #[inline]
-fn parent_of(spans: &[Span], at: usize) -> Option<usize> {
+pub(crate) fn parent_of(spans: &[Span], at: usize) -> Option<usize> {
     match spans[at].parent {
         Parent::At(above) => Some(above as usize).filter(|above| *above < spans.len()),
         Parent::Root | Parent::Missing => None,
@@ -155,7 +157,7 @@ impl Children {
                 && (callee.zip(next_callee)).is_none_or(|(a, b)| a.service == b.service)
                 && let Some(wait) = next.start.checked_sub(span.end())
             {
-                nodes[second.1].is_retry = true;
+                (nodes[second.1].is_retry, nodes[second.1].pause) = (true, wait);
                 nodes[first.0].backoff = nodes[first.0].backoff.saturating_add(wait);
             }
         }

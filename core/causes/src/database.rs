@@ -10,15 +10,22 @@ use crate::record::{Name, Parent, Span};
 use crate::summary::{CLIENT, Operation};
 use crate::sums::Sum as _;
 
-/// The kind of the root operation of a trace that is only a database command. To release 0.3 that is one more root operation.
+/// The kind of the root operation of a trace that is only a database command, a poll or the opening of a connection. To release 0.3 that is one more root operation.
 const LONE_COMMAND: u8 = 0x80 | CLIENT;
 
-/// Returns the operation by which a trace is grouped with others.
+/// Returns the operation by which a trace is grouped with others. `is_waiting` says that the root is a poll, or opens a connection.
 #[inline]
-pub(crate) fn root_operation(root: &Span, spans: &[Span]) -> (Name, Name, u8) {
+pub(crate) fn root_operation(root: &Span, spans: &[Span], is_waiting: bool) -> (Name, Name, u8) {
     let is_lone = root.parent == Parent::Root
-        && !is_request(root.kind, true, root.database != Name::default())
-        && spans.iter().all(|span| span.kind == CLIENT);
+        && match is_waiting {
+            true => spans
+                .iter()
+                .all(|span| span.parent == Parent::Root || !is_request(span.kind, false, false)),
+            false => {
+                !is_request(root.kind, true, root.database != Name::default())
+                    && spans.iter().all(|span| span.kind == CLIENT)
+            }
+        };
     (
         root.service,
         root.name,

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use vivace_traceql::Static;
 
 use crate::evidence::Evidence;
-use crate::report::{Concentration, FindingType};
+use crate::report::{Concentration, Finding, FindingDetail, FindingType, SECOND};
 use crate::summary::{FOREGROUND, Operation, THROTTLED};
 
 /// For people. Spans need not have a `service.name`.
@@ -93,6 +93,9 @@ pub(crate) fn query(evidence: &Evidence<'_>) -> String {
         .min(evidence.values[1].ceil() as u64);
     let from = threshold(evidence.usual_limit, least);
     match (evidence.kind, evidence.parent) {
+        (_, Some(caller)) if evidence.detail == Some(FindingDetail::Silent) => {
+            format!("{{ {} }}", caller.conditions(false))
+        }
         (FindingType::SelfTime, _) if evidence.is(FOREGROUND) => {
             format!("{{ {own} && duration >= {from} }}")
         }
@@ -153,7 +156,7 @@ pub(crate) fn duration(nanos: f64) -> String {
     format!("{}{unit}", number(nanos / size))
 }
 
-pub(crate) fn message(evidence: &Evidence<'_>, place: Option<&Concentration>) -> String {
+pub(crate) fn message(evidence: &Evidence<'_>, finding: &Finding) -> String {
     let (service, name) = (
         service_name(&evidence.operation.service),
         &evidence.operation.name,
@@ -162,7 +165,34 @@ pub(crate) fn message(evidence: &Evidence<'_>, place: Option<&Concentration>) ->
     let callee = service_name(peer);
     let rose = |[from, to]: [String; 2]| format!("rose from {from} to {to}");
     let time = rose(values.map(duration));
+    let [before, after] = values.map(duration);
+    let has = |detail: FindingDetail| evidence.detail == Some(detail);
+    let connection = match peer {
+        "" => "a pooled connection".to_owned(),
+        _ => format!("a pooled connection to {peer}"),
+    };
     let mut text = match (evidence.kind, evidence.parent) {
+        (_, Some(caller)) if has(FindingDetail::Silent) => {
+            let [before, after] = values.map(|answers| percent(answers.min(1.0)));
+            return format!(
+                "{service} has fallen silent: {} goes on with {}, but {name} follows in {after} of the cases instead of {before}. It has stopped, or exports no spans.",
+                service_name(&caller.service),
+                caller.name
+            );
+        }
+        (FindingType::Errors, _) if has(FindingDetail::ConnectionPool) => format!(
+            "Failures of {service}: {name} to get {connection} {}",
+            rose(values.map(percent))
+        ),
+        _ if has(FindingDetail::ConnectionPool) => {
+            format!("The time that {service}: {name} waits for {connection} {time}")
+        }
+        _ if has(FindingDetail::MovedCalls) => format!(
+            "Calls of {service}: {name} have moved to {callee}, and take {after} there instead of {before}"
+        ),
+        _ if has(FindingDetail::CriticalTime) => format!(
+            "No single operation is clearly slower, but requests spend more time in {service}, most of all in {name}"
+        ),
         (FindingType::SelfTime, _) if evidence.is(FOREGROUND) => {
             format!("The time of {service}: {name} beside its background work {time}")
         }
@@ -176,9 +206,8 @@ pub(crate) fn message(evidence: &Evidence<'_>, place: Option<&Concentration>) ->
             format!("The time that messages wait in {peer} for {service}: {name} {time}")
         }
         (FindingType::CallGap, _) if evidence.is_new => {
-            let [others, own] = values.map(duration);
             format!(
-                "The baseline has no call from {service}: {name} to {callee}. The time between the two is {own}, against {others} for other calls"
+                "The baseline has no call from {service}: {name} to {callee}. The time between the two is {after}, against {before} for other calls"
             )
         }
         (FindingType::CallGap, _) => {
@@ -222,12 +251,32 @@ pub(crate) fn message(evidence: &Evidence<'_>, place: Option<&Concentration>) ->
         attribute,
         value,
         share,
-    }) = place
+    }) = &finding.concentrated_in
     {
         let _ = write!(
             text,
             ". {:.0}% of the change is in {attribute}={value}",
             100.0 * share
+        );
+    }
+    if let Some(retries) = &finding.retries {
+        let [before, after] = [retries.baseline_attempts, retries.attempts].map(number);
+        let _ = write!(
+            text,
+            ". They are retried: a call takes {after} attempts instead of {before}, with {} of backoff",
+            duration(retries.backoff_seconds * SECOND)
+        );
+    }
+    if let Some(endpoint) = &finding.competing_endpoint {
+        let state = endpoint.growth.map_or("new".to_owned(), |growth| {
+            format!("{} times as busy", number(growth))
+        });
+        let _ = write!(
+            text,
+            ". The endpoint {}: {} is {state}, and uses {} too",
+            service_name(&endpoint.service),
+            endpoint.operation,
+            if peer.is_empty() { service } else { peer }
         );
     }
     text + "."

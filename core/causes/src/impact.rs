@@ -1,23 +1,14 @@
-//! What a finding means for requests: which endpoint it hits most, and whether it is minor.
+//! What a finding means for requests: which endpoint it hits most, and what its retries cost.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::change::Change;
 use crate::evidence::Evidence;
-use crate::report::{FindingType, SECOND};
-use crate::strata::Compared;
-use crate::summary::Stratum;
-use crate::sums::{MILLISECOND, ratio};
-
-/// A cause is minor if it adds less than this share to the requests that it affects.
-pub(crate) const MINOR_SHARE: f64 = 0.15;
-/// So it is if it adds less than so many nanoseconds to them, and less than this share of the average request.
-const MINOR_TIME: (f64, f64) = (5.0 * MILLISECOND, 0.05);
-/// Nanoseconds in a queue, and a rise of the error ratio, below which they are minor.
-pub(crate) const MINOR_WAIT: f64 = 100.0 * MILLISECOND;
-pub(crate) const MINOR_ERRORS: f64 = 0.01;
+use crate::report::{FindingDetail, FindingType, SECOND};
+use crate::strata::{Compared, rows_with};
+use crate::summary::{Link, Stratum};
+use crate::sums::{Sum as _, Totals, ratio};
 
 /// A root operation, with the mean seconds of its requests.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -31,50 +22,117 @@ pub struct Endpoint {
     pub added_seconds: f64,
 }
 
-/// Returns whether a pause or a burst, too short for the timeline, could have made a finding.
-pub(crate) fn may_be_noise(finding: &Evidence<'_>, change: Option<&Change>) -> bool {
-    // Any burst leaves a short backlog.
-    let least_wait = if finding.is_tail {
-        5.0 * MINOR_WAIT
-    } else {
-        MINOR_WAIT
-    };
-    if finding.kind == FindingType::QueueTime && finding.values[1] - finding.values[0] < least_wait
-    {
-        return true;
+impl Evidence<'_> {
+    /// Returns the weighted nanoseconds, or errors, that it adds to each stratum that the baseline has.
+    pub fn added_by_stratum(&self, compared: &Compared<'_>) -> BTreeMap<usize, f64> {
+        let mut added: BTreeMap<usize, f64> = BTreeMap::new();
+        for row in self
+            .group
+            .map_or(&[][..], |group| rows_with(&compared.timings, group))
+        {
+            let Some(observed) = row.sides[1] else {
+                continue;
+            };
+            let usual = row.sides[0]
+                .filter(|_| self.detail != Some(FindingDetail::MovedCalls))
+                .map_or(self.values[0], |baseline| {
+                    ratio(baseline.totals.time, baseline.totals.calls)
+                });
+            added.insert(
+                row.stratum,
+                match self.kind {
+                    FindingType::Errors => observed.failed as f64,
+                    _ if self.detail == Some(FindingDetail::CriticalTime) => {
+                        let [before, after] = &compared.requests[row.stratum];
+                        observed.critical_time as f64
+                            - row.sides[0].map_or(0.0, |baseline| baseline.critical_time as f64)
+                                * ratio(after.weights.sum, before.weights.sum)
+                    }
+                    _ => observed.totals.time as f64 - usual * observed.totals.calls as f64,
+                },
+            );
+        }
+        let link = self.parent.map(|parent| Link {
+            parent: Some(parent.clone()),
+            child: self.operation.clone(),
+        });
+        for row in link.map_or(&[][..], |link| rows_with(&compared.calls, &link)) {
+            let Some(observed) = row.sides[1] else {
+                continue;
+            };
+            let [before, after] = &compared.requests[row.stratum];
+            let usual = row.sides[0].map_or(0.0, |baseline| {
+                baseline.calls as f64 * ratio(after.weights.sum, before.weights.sum)
+            });
+            added.insert(
+                row.stratum,
+                (observed.calls as f64 - usual) * ratio(observed.time, observed.calls),
+            );
+        }
+        added.retain(|stratum, _| compared.requests[*stratum][0].weights.sum > 0);
+        added
     }
-    let services = change.and_then(|change| change.real_tails.as_ref());
-    (finding.is_tail || finding.kind == FindingType::QueueTime)
-        && services.is_some_and(|services| !services.contains(&finding.operation.service))
 }
 
-/// Returns whether the findings of a cause are minor together. The average request takes so many nanoseconds.
-pub(crate) fn is_minor(
-    findings: &[&Evidence<'_>],
-    change: Option<&Change>,
-    average_request: f64,
-) -> bool {
-    // A range was searched for its largest difference, and drift alone has a faint one.
-    let margin = match change {
-        Some(change) if !change.is_clear => 3.0,
-        Some(change) if change.is_faint => 2.0,
-        // Without a timeline, a tail may be one pause.
-        None if findings.iter().all(|one| one.is_tail) => 2.0,
-        _ => 1.0,
-    };
-    let (mut added, mut share) = (0.0, 0.0);
-    for one in findings {
-        let rise = one.values[1] - one.values[0];
-        match one.kind {
-            _ if may_be_noise(one, change) => {}
-            FindingType::Errors if rise >= margin * MINOR_ERRORS => return false,
-            _ => {
-                added += one.own_requests[0];
-                share += one.own_requests[0] / one.own_requests[1].max(1.0);
+/// How often the failed calls of a finding are repeated.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Retries {
+    /// The mean number of attempts for one call.
+    pub attempts: f64,
+    pub baseline_attempts: f64,
+    /// The pauses between the attempts of one call together.
+    pub backoff_seconds: f64,
+}
+
+/// Returns the retries that the errors of a finding have added: those of calls to its cause, or else of any span in its traces.
+pub(crate) fn retries(compared: &Compared<'_>, evidence: &Evidence<'_>) -> Option<Retries> {
+    let strata =
+        (evidence.kind == FindingType::Errors).then(|| evidence.added_by_stratum(compared))?;
+    let errors: f64 = strata.values().sum();
+    let groups = compared
+        .backoffs
+        .chunk_by(|a, b| a.key == b.key)
+        .filter_map(|rows| {
+            let (group, mut pauses) = (rows[0].key, <[Totals; 2]>::default());
+            let mut calls = pauses.clone();
+            let own = compared
+                .timings_of(&group.operation)
+                .iter()
+                .filter(|row| !row.key.is_second_observation() && row.key.peer == group.peer);
+            for row in rows
+                .iter()
+                .chain(own)
+                .filter(|row| strata.contains_key(&row.stratum))
+            {
+                for (sum, side) in if row.key == group {
+                    &mut pauses
+                } else {
+                    &mut calls
+                }
+                .iter_mut()
+                .zip(row.sides)
+                {
+                    side.inspect(|timing| sum.add(&timing.totals));
+                }
             }
-        }
-    }
-    share < margin * MINOR_SHARE || added < MINOR_TIME.0.min(MINOR_TIME.1 * average_request)
+            let first_attempts =
+                [0, 1].map(|side| calls[side].calls.saturating_sub(pauses[side].calls));
+            let [baseline_attempts, attempts] =
+                [0, 1].map(|side| 1.0 + ratio(pauses[side].calls, first_attempts[side]));
+            let retries = Retries {
+                attempts,
+                baseline_attempts,
+                backoff_seconds: ratio(pauses[1].time, first_attempts[1]) / SECOND,
+            };
+            let is_direct =
+                *group.peer == *evidence.blamed || group.operation == *evidence.operation;
+            ((attempts - baseline_attempts) * first_attempts[1] as f64 > errors / 2.0)
+                .then_some((is_direct, retries))
+        });
+    groups
+        .max_by_key(|(is_direct, _)| *is_direct)
+        .map(|(_, retries)| retries)
 }
 
 /// Returns the endpoint that has most of a finding, and ordinary traces of it from the baseline.
@@ -82,45 +140,10 @@ pub(crate) fn endpoint(
     compared: &Compared<'_>,
     evidence: &Evidence<'_>,
 ) -> Option<(Endpoint, Vec<String>)> {
-    let mut added: BTreeMap<usize, f64> = BTreeMap::new();
-    for row in compared
-        .timings
-        .iter()
-        .filter(|row| Some(row.key) == evidence.group)
-    {
-        let Some(observed) = row.sides[1] else {
-            continue;
-        };
-        let usual = row.sides[0].map_or(evidence.values[0], |baseline| {
-            ratio(baseline.totals.time, baseline.totals.calls)
-        });
-        added.insert(
-            row.stratum,
-            match evidence.kind {
-                FindingType::Errors => observed.failed as f64,
-                _ => observed.totals.time as f64 - usual * observed.totals.calls as f64,
-            },
-        );
-    }
-    let links = compared
-        .calls
-        .iter()
-        .filter(|row| evidence.parent.is_some() && row.key.parent.as_ref() == evidence.parent);
-    for row in links.filter(|row| row.key.child == *evidence.operation) {
-        let Some(observed) = row.sides[1] else {
-            continue;
-        };
-        let [before, after] = &compared.requests[row.stratum];
-        let usual = row.sides[0].map_or(0.0, |baseline| {
-            baseline.calls as f64 * ratio(after.weights.sum, before.weights.sum)
-        });
-        added.insert(
-            row.stratum,
-            (observed.calls as f64 - usual) * ratio(observed.time, observed.calls),
-        );
-    }
-    added.retain(|stratum, _| compared.requests[*stratum][0].weights.sum > 0);
-    let (at, added) = added.into_iter().max_by(|a, b| a.1.total_cmp(&b.1))?;
+    let (at, added) = evidence
+        .added_by_stratum(compared)
+        .into_iter()
+        .max_by(|a, b| a.1.total_cmp(&b.1))?;
     // Pooled strata have no root.
     let root = &Some(compared.strata[at])
         .filter(|stratum| **stratum != Stratum::default())?

@@ -5,11 +5,17 @@ mod beside;
 mod breakdown;
 mod change;
 mod children;
+mod competitors;
+mod critical_path;
 mod database;
 mod describe;
 mod evidence;
+mod harm;
 mod impact;
 pub mod limits;
+mod noise;
+mod peers;
+mod ranking;
 mod rare;
 mod record;
 mod report;
@@ -26,12 +32,15 @@ pub use attributes::{AttributeReport, AttributeValue, Comparison, Profile, Profi
 pub use change::{
     Change, ChangeReport, Changes, Coverage, Deploy, Period, Side, Signal, find_changes,
 };
+pub use competitors::CompetingEndpoint;
 pub use describe::service_name;
-pub use impact::Endpoint;
+pub use harm::Harm;
+pub use impact::{Endpoint, Retries};
+pub use ranking::{rank, rank_change};
 pub use rare::RareConsumers;
-pub use record::{Name, PLACE_ATTRIBUTES, Parent, Place, Recorder, Span};
+pub use record::{INSTANCE_ATTRIBUTE, Name, PLACE_ATTRIBUTES, Parent, Place, Recorder, Span};
 pub use report::{
-    Cause, Concentration, CriticalTime, Finding, FindingType, Report, Status, rank, rank_change,
+    Cause, Concentration, CriticalTime, Finding, FindingDetail, FindingType, Report, Status,
 };
 pub use sample::{TraceSample, sample_order};
-pub use summary::{OperationKey, Summary, SummaryKind};
+pub use summary::{OperationKey, Summary, SummaryDialect, SummaryKind};

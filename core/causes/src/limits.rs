@@ -8,7 +8,7 @@ pub const NAME_BYTES: usize = 200;
 pub const TRACE_SPANS: usize = 20_000;
 /// Rows or names that a recorder holds before it moves its rows into the summary.
 pub(crate) const OPEN_ROWS: usize = 16_384;
-/// Intervals of operations in a timeline, 56 bytes each. Beyond it, and beyond `TABLE_ROWS` operations, it has less detail.
+/// Intervals of operations in a timeline, 72 bytes each. Beyond it, and beyond `TABLE_ROWS` operations, it has less detail.
 pub(crate) const TIMELINE_CELLS: usize = 262_144;
 /// Those that a recorder holds before it moves them into the timeline.
 pub(crate) const OPEN_CELLS: usize = 57_000;

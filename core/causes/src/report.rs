@@ -1,25 +1,22 @@
 //! The result of comparing two summaries. It serializes as most of the response of `/api/causes`.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
-use vivace_sort::ColdSort;
 
 use crate::attributes::{AttributeValue, Comparison};
-use crate::change::Change;
-use crate::evidence::{Evidence, gather, has_changed};
-use crate::impact::{self, Endpoint};
-use crate::limits::{COMPARISONS, CRITICAL_PATH_ROWS, MIN_TRACES, PROFILES};
-use crate::strata::Compared;
+use crate::competitors::CompetingEndpoint;
+use crate::describe;
+use crate::harm::Harm;
+use crate::impact::{Endpoint, Retries};
+use crate::limits::{MIN_TRACES, PROFILES};
 use crate::summary::Summary;
-use crate::sums::{Examples, Sum, ratio};
-use crate::{breakdown, describe, score};
 
 pub(crate) const SECOND: f64 = 1e9;
-/// Without a cause, the message still says if requests take so many times as long.
-const LONGER: f64 = 1.25;
-/// What a finding counts for that a pause could explain.
-const NOISE_DISCOUNT: f64 = 0.25;
 /// Of a finding.
 const ATTRIBUTE_VALUES: usize = 5;
+/// Traces of the baseline that are enough to tell that it lacks a value.
+const BASELINE_PROFILES: f64 = 50.0;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -37,6 +34,20 @@ pub enum FindingType {
     CallCount,
     Errors,
     QueueTime,
+}
+
+/// What a finding is beyond its type. Clients of earlier releases know only the types.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum FindingDetail {
+    /// The spans wait for a pooled connection.
+    ConnectionPool,
+    /// The calls went to other peers in the baseline, whose time is the finding's `baseline`.
+    MovedCalls,
+    /// Requests have slowed, no comparison explains it, and they spent the time here.
+    CriticalTime,
+    /// The spans are missing, although their callers go on. The values are answers for each call.
+    Silent,
 }
 
 /// Times are in seconds.
@@ -62,6 +73,8 @@ pub struct Report {
     pub error_ratio: Option<f64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub baseline_error_ratio: Option<f64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub harm: Option<Harm>,
     /// There were too many operations to compare all.
     pub truncated: bool,
     /// The most likely first. Empty unless the status is `Changed`.
@@ -70,7 +83,13 @@ pub struct Report {
     pub critical_path: Vec<CriticalTime>,
     /// Those of the first findings, each with an estimate of its affected traces.
     #[serde(skip)]
-    comparisons: Vec<(Comparison, f64)>,
+    pub(crate) comparisons: Vec<(Comparison, f64)>,
+    /// The baseline's traces that have the operation of the first finding.
+    #[serde(skip)]
+    pub(crate) baseline_candidates: u64,
+    /// The services that call the first cause, directly or through others.
+    #[serde(skip)]
+    pub(crate) callers: BTreeSet<Box<str>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -86,6 +105,8 @@ pub struct Cause {
 #[serde(rename_all = "camelCase")]
 pub struct Finding {
     pub r#type: FindingType,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub detail: Option<FindingDetail>,
     /// Of the spans. The cause may be their peer instead.
     pub service: String,
     pub operation: String,
@@ -111,6 +132,16 @@ pub struct Finding {
     pub statement: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exception: Option<String>,
+    /// What most of its client spans request, without the query.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub url: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retries: Option<Retries>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub competing_endpoint: Option<CompetingEndpoint>,
+    /// Values that most of its traces have, and next to none of the operation's traces in the baseline.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub new_values: Vec<AttributeValue>,
     /// What sets its traces apart from the other observed traces of the operation.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub attributes: Vec<AttributeValue>,
@@ -135,28 +166,12 @@ pub struct CriticalTime {
     pub peer: String,
     pub baseline: f64,
     pub observed: f64,
+    /// The row has only the spans of this endpoint, and the other rows lack them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub competing_endpoint: Option<CompetingEndpoint>,
     pub query: String,
     pub examples: Vec<String>,
     pub baseline_examples: Vec<String>,
-}
-
-/// Ranks services by how well they explain what is slower or fails more often in `observed`.
-pub fn rank(baseline: &Summary, observed: &Summary) -> Report {
-    rank_sides(baseline, observed, None)
-}
-
-/// The same for the sides of a change.
-pub fn rank_change(baseline: &Summary, observed: &Summary, change: &Change) -> Report {
-    rank_sides(baseline, observed, Some(change))
-}
-
-fn rank_sides(baseline: &Summary, observed: &Summary, change: Option<&Change>) -> Report {
-    let truncated = baseline.is_cut() || observed.is_cut();
-    let compared = Compared::new([baseline, observed]);
-    match compared.pooled() {
-        Some(pooled) => report(&Compared::new(pooled.each_ref()), truncated, change),
-        None => report(&compared, truncated, change),
-    }
 }
 
 impl Report {
@@ -187,10 +202,21 @@ impl Report {
                 continue;
             };
             finding.statement = profiles.statement();
+            finding.url = finding
+                .statement
+                .take_if(|text| text.starts_with("http://") || text.starts_with("https://"));
+            if let Some(url) = &finding.url {
+                finding.message += &format!(" The URL is {url}.");
+            }
             finding.exception = profiles
                 .exception()
                 .filter(|_| finding.r#type == FindingType::Errors);
-            finding.attributes = profiles.report().attributes;
+            finding.attributes = profiles.distinctive_values(
+                finding
+                    .endpoint
+                    .as_ref()
+                    .map(|endpoint| &*endpoint.operation),
+            );
             finding.attributes.truncate(ATTRIBUTE_VALUES);
             if let Some(exception) = &finding.exception {
                 finding.message +=
@@ -203,6 +229,56 @@ impl Report {
                     first.attribute, first.value
                 );
             }
+        }
+    }
+
+    /// Returns what [`Report::add_new_values`] needs, and the share of the baseline that is enough for it. None: the first finding
+    /// says already whom it hits.
+    pub fn baseline_comparison(&self) -> Option<(Comparison, f64)> {
+        let (first, (comparison, _)) = (
+            self.causes.first()?.findings.first()?,
+            self.comparisons.first()?,
+        );
+        let is_wanted = comparison.affected == first.query
+            && self.baseline_candidates >= MIN_TRACES
+            && first.attributes.iter().all(|value| value.symptom);
+        let comparison = Comparison {
+            affected: "{ false }".to_owned(),
+            all: comparison.all.clone(),
+        };
+        is_wanted.then(|| {
+            (
+                comparison,
+                BASELINE_PROFILES / self.baseline_candidates as f64,
+            )
+        })
+    }
+
+    /// Names the values of the first finding's traces that the baseline lacks.
+    pub fn add_new_values(&mut self, baseline: &Summary, observed: &Summary) {
+        let first = self
+            .causes
+            .first_mut()
+            .and_then(|cause| cause.findings.first_mut());
+        let (Some(first), Some(baseline), Some(observed)) =
+            (first, baseline.profiles(0), observed.profiles(0))
+        else {
+            return;
+        };
+        first.new_values = observed.values_new_since(baseline);
+        // Of course a new error has a new status code.
+        first
+            .new_values
+            .retain(|value| !value.symptom || first.r#type != FindingType::Errors);
+        first.new_values.truncate(ATTRIBUTE_VALUES);
+        let values = Vec::from_iter(
+            first
+                .new_values
+                .iter()
+                .map(|one| format!("{}={}", one.attribute, one.value)),
+        );
+        if !values.is_empty() {
+            first.message += &format!(" New since the baseline: {}.", values.join(", "));
         }
     }
 
@@ -234,250 +310,12 @@ impl Report {
             error_ratio: None,
             baseline_error_ratio: None,
             comparisons: Vec::new(),
+            baseline_candidates: 0,
+            callers: BTreeSet::new(),
+            harm: None,
             truncated: false,
             causes: Vec::new(),
             critical_path: Vec::new(),
         }
     }
-}
-
-fn report(compared: &Compared<'_>, truncated: bool, change: Option<&Change>) -> Report {
-    // The border of a change that is not clear was chosen for the difference, among about 25 independent ones. That has to be larger.
-    let borders = if change.is_some_and(|change| !change.is_clear) {
-        25.0
-    } else {
-        1.0
-    };
-    let totals = compared.totals.each_ref();
-    let traces = totals.map(|side| side.weights.traces);
-    let durations = totals.map(|side| ratio(side.time, side.weights.sum));
-    let has_enough = traces.iter().all(|traces| *traces >= MIN_TRACES);
-    let mut evidence = if has_enough {
-        gather(compared)
-    } else {
-        Vec::new()
-    };
-    for one in evidence
-        .iter_mut()
-        .filter(|one| impact::may_be_noise(one, change))
-    {
-        (one.shift, one.impact) = (one.shift * NOISE_DISCOUNT, one.impact * NOISE_DISCOUNT);
-    }
-    let scored = match has_changed(&mut evidence, borders) {
-        true => score::services(compared, &evidence),
-        false => Vec::new(),
-    };
-    let causes = scored.iter().map(|one| {
-        let findings = one.evidence.iter();
-        let findings = findings.map(|evidence| finding(compared, evidence, one.service));
-        Cause {
-            service: one.service.to_owned(),
-            score: one.score,
-            findings: findings.collect(),
-        }
-    });
-    let causes: Vec<_> = causes.collect();
-    let counts = format!("{} traces and {} of the baseline", traces[1], traces[0]);
-    let is_brief = change.is_some_and(|change| change.is_brief);
-    let minor = !scored.is_empty()
-        && (is_brief
-            || scored
-                .iter()
-                .all(|one| impact::is_minor(&one.evidence, change, durations[0])));
-    let (status, mut message) = match causes.first() {
-        Some(Cause { service, .. }) if minor => {
-            let first = scored[0].evidence[0];
-            let why = match first.kind {
-                _ if is_brief && change.is_some_and(|change| change.report.ended_at.is_none()) => {
-                    "it is too recent to tell from a pause or a burst".to_owned()
-                }
-                _ if is_brief => "it is brief, like a pause or a burst".to_owned(),
-                _ if first.is_tail => "a few of its requests are slower".to_owned(),
-                FindingType::Errors => format!(
-                    "{} more of its requests fail",
-                    describe::percent(first.values[1] - first.values[0])
-                ),
-                _ => {
-                    let [added, own] = first.own_requests.map(describe::duration);
-                    format!(
-                        "it adds {added} to requests of {own}, and the average request takes {}",
-                        describe::duration(durations[1])
-                    )
-                }
-            };
-            (
-                Status::Changed,
-                format!(
-                    "Compared {counts}. There is a minor change in {}: {why}.",
-                    describe::service_name(service)
-                ),
-            )
-        }
-        Some(Cause {
-            service, findings, ..
-        }) if findings[0].r#type == FindingType::QueueTime => (
-            Status::Changed,
-            format!("Compared {counts}. The most likely cause is the queue {service}."),
-        ),
-        Some(Cause { service, .. }) if service.is_empty() => (
-            Status::Changed,
-            format!(
-                "Compared {counts}. The most likely cause is an unknown service: its spans have no service.name."
-            ),
-        ),
-        Some(Cause { service, .. }) => (
-            Status::Changed,
-            format!("Compared {counts}. The most likely cause is {service}."),
-        ),
-        None if traces[0] == 0 && traces[1] > 0 => (
-            Status::InsufficientData,
-            format!(
-                "Found {} traces, but the baseline has no traces; each side needs at least {MIN_TRACES}.",
-                traces[1]
-            ),
-        ),
-        None if !has_enough => (
-            Status::InsufficientData,
-            format!("Found {counts}; each side needs at least {MIN_TRACES}."),
-        ),
-        None if evidence.is_empty() => (
-            Status::InsufficientData,
-            format!("Found {counts}, with too few operations in common."),
-        ),
-        None => (
-            Status::Unchanged,
-            format!(
-                "Compared {counts}. No operation is significantly slower, called more often or failing more often."
-            ),
-        ),
-    };
-    if has_enough && causes.is_empty() && durations[1] > LONGER * durations[0] {
-        let [before, after] = durations.map(describe::duration);
-        message += &format!(
-            " But the average request takes {after} instead of {before}. The mix of requests, the order of calls or new operations may explain that; see the critical path."
-        );
-    }
-    let [before, after] = compared.incomplete;
-    message += &match (after, before) {
-        (0, 0) => String::new(),
-        (_, 0) => format!(" Left out {after} incomplete traces."),
-        (0, _) => format!(" Left out {before} incomplete traces of the baseline."),
-        _ => format!(" Left out {after} incomplete traces and {before} of the baseline."),
-    };
-    if truncated {
-        message +=
-            " There are too many operations; those with the longest names were not compared.";
-    }
-    Report {
-        status,
-        message,
-        traces: traces[1],
-        baseline_traces: traces[0],
-        incomplete_traces: compared.incomplete[1],
-        baseline_incomplete_traces: compared.incomplete[0],
-        duration: durations[1] / SECOND,
-        baseline_duration: durations[0] / SECOND,
-        truncated,
-        causes,
-        critical_path: critical_path(compared),
-        minor,
-        error_ratio: impact::error_ratio(compared, 1),
-        baseline_error_ratio: impact::error_ratio(compared, 0),
-        comparisons: comparisons(compared, &scored),
-    }
-}
-
-/// Takes the strongest findings of the first causes.
-fn comparisons(
-    compared: &Compared<'_>,
-    scored: &[score::Scored<'_, '_>],
-) -> Vec<(Comparison, f64)> {
-    let findings = (0..)
-        .zip(scored)
-        .flat_map(|(place, cause)| (place..).zip(&cause.evidence));
-    let mut findings: Vec<(usize, &&Evidence<'_>)> = findings.collect();
-    findings.cold_sort_by_key(|(place, _)| *place);
-    let mut all: Vec<(Comparison, f64)> = Vec::new();
-    for (_, evidence) in findings {
-        let affected = describe::query(evidence);
-        if all.len() < COMPARISONS && all.iter().all(|(known, _)| known.affected != affected) {
-            all.push((
-                Comparison {
-                    affected,
-                    all: describe::candidates(evidence),
-                },
-                impact::affected_traces(compared, evidence),
-            ));
-        }
-    }
-    all
-}
-
-fn finding(compared: &Compared<'_>, evidence: &Evidence<'_>, cause: &str) -> Finding {
-    let concentrated_in = breakdown::concentration(compared.summaries, evidence, cause);
-    let (unit, divisor, added) = match evidence.kind {
-        FindingType::SelfTime | FindingType::CallGap | FindingType::QueueTime => {
-            ("seconds", SECOND, evidence.added)
-        }
-        FindingType::CallCount => ("calls", 1.0, evidence.added),
-        FindingType::Errors => ("ratio", 1.0, 0.0),
-    };
-    let (endpoint, baseline_examples) = impact::endpoint(compared, evidence).unzip();
-    Finding {
-        r#type: evidence.kind,
-        service: evidence.operation.service.to_string(),
-        operation: evidence.operation.name.to_string(),
-        kind: evidence.operation.kind_name().to_owned(),
-        peer: evidence.peer.to_owned(),
-        baseline: evidence.values[0] / divisor,
-        observed: evidence.values[1] / divisor,
-        unit: unit.to_owned(),
-        added_seconds: added / SECOND,
-        message: describe::message(evidence, concentrated_in.as_ref()),
-        concentrated_in,
-        query: describe::query(evidence),
-        examples: evidence.examples.ids(),
-        endpoint,
-        baseline_examples: baseline_examples.unwrap_or_default(),
-        statement: None,
-        exception: None,
-        attributes: Vec::new(),
-    }
-}
-
-fn critical_path(compared: &Compared<'_>) -> Vec<CriticalTime> {
-    let mut groups = Vec::new();
-    let timings = &compared.timings;
-    for rows in timings
-        .chunk_by(|a, b| a.key.operation == b.key.operation && a.key.called() == b.key.called())
-    {
-        let sides = [0_usize, 1].map(|side| {
-            let (mut time, mut examples) = (0_u128, Examples::default());
-            for timing in rows.iter().filter_map(|row| row.sides[side]) {
-                time.add(&timing.critical_time);
-                examples.add(&timing.slowest);
-            }
-            (compared.per_request(side, time as f64) / SECOND, examples)
-        });
-        groups.push((sides[0].0.max(sides[1].0), rows[0].key, sides));
-    }
-    groups.retain(|(most, ..)| *most > 0.0);
-    groups.cold_sort_by(|a, b| b.0.total_cmp(&a.0));
-    groups.truncate(CRITICAL_PATH_ROWS);
-    let rows = groups
-        .into_iter()
-        .map(|(_, group, [baseline, observed])| CriticalTime {
-            service: group.operation.service.to_string(),
-            operation: group.operation.name.to_string(),
-            kind: group.operation.kind_name().to_owned(),
-            peer: group.called().to_owned(),
-            baseline: baseline.0,
-            observed: observed.0,
-            query: format!("{{ {} }}", group.operation.conditions(false)),
-            examples: observed.1.ids(),
-            baseline_examples: baseline.1.ids(),
-        });
-    let mut rows: Vec<_> = rows.collect();
-    rows.cold_sort_by(|a, b| (b.observed - b.baseline).total_cmp(&(a.observed - a.baseline)));
-    rows
 }

@@ -15,6 +15,8 @@ use crate::sums::{Calls, Sum as _, ratio};
 const FULL_IMPACT: f64 = 0.25;
 /// Services with less than this share of the best score are not listed.
 const LEAST_SCORE: f64 = 0.05;
+/// Nanoseconds that, added to each query, explain any wait for a connection.
+const SLOW_QUERY: f64 = 100e6;
 
 pub(crate) struct Scored<'e, 's> {
     pub service: &'s str,
@@ -101,25 +103,51 @@ fn rank_backlogs_after_causes(compared: &Compared<'_>, scored: &mut [Scored<'_, 
     }
 }
 
+/// A pool also runs dry because its queries have become slower. The database then comes first.
+fn rank_pools_after_databases(scored: &mut [Scored<'_, '_>]) {
+    let growth = |one: &Evidence<'_>| one.values[1] - one.values[0];
+    let has_role = |one: &Evidence<'_>, role: Role| {
+        one.kind == FindingType::SelfTime && one.group.is_some_and(|group| group.role == role)
+    };
+    let pools = scored.iter().filter_map(|cause| {
+        Some((
+            cause.score,
+            *cause
+                .evidence
+                .iter()
+                .find(|one| has_role(one, Role::Pool))?,
+        ))
+    });
+    for (score, wait) in Vec::from_iter(pools) {
+        let holds_connections = |query: &Evidence<'_>| {
+            has_role(query, Role::External)
+                && query.operation.service == wait.operation.service
+                && (wait.peer.is_empty() || wait.peer == query.peer)
+                && growth(query) >= (growth(wait) / 10.0).min(SLOW_QUERY)
+        };
+        for database in scored.iter_mut().filter(|cause| {
+            cause
+                .evidence
+                .iter()
+                .any(|one| one.blamed == cause.service && holds_connections(one))
+        }) {
+            database.score = database.score.max(score / 0.9);
+        }
+    }
+}
+
 /// The services that have notable evidence against them, best first.
 pub(crate) fn services<'e, 's>(
     compared: &Compared<'s>,
     all: &'e [Evidence<'s>],
 ) -> Vec<Scored<'e, 's>> {
     let is_errors = |one: &Evidence<'_>| one.kind == FindingType::Errors;
-    let [most_time, most_errors] = [false, true].map(|of_errors| {
-        let notable = all.iter().filter(|one| {
-            one.is_notable() && is_errors(one) == of_errors && one.kind != FindingType::QueueTime
-        });
-        notable.map(|one| one.impact).fold(0.0, f64::max)
-    });
+    // No request waits for a queue, so its time does not make other changes look small.
+    let notable = all
+        .iter()
+        .filter(|one| one.is_notable() && one.kind != FindingType::QueueTime);
+    let largest = notable.map(|one| one.impact).fold(0.0, f64::max);
     let strength = |one: &Evidence<'_>| {
-        let largest = if is_errors(one) {
-            most_errors
-        } else {
-            most_time
-        };
-        // No request waits for a queue, so its time does not make other changes look small.
         let largest = if one.kind == FindingType::QueueTime {
             largest.max(one.impact)
         } else {
@@ -135,7 +163,12 @@ pub(crate) fn services<'e, 's>(
         let blamed = services.entry(one.blamed).or_default();
         blamed.evidence.extend(one.is_notable().then_some(one));
         match role {
-            Role::Own | Role::Queue => {
+            Role::Own
+            | Role::Queue
+            | Role::Pool
+            | Role::RoundWait
+            | Role::Request
+            | Role::Backoff => {
                 blamed.own = blamed.own.max(strength(one));
                 continue;
             }
@@ -148,7 +181,7 @@ pub(crate) fn services<'e, 's>(
         edge.shifts += one.shift * one.calls;
         edge.calls += one.calls;
         edge.impact += if one.shift > 0.0 { one.impact } else { 0.0 };
-        edge.is_shifted |= one.is_shifted();
+        edge.is_shifted |= one.is_shifted() && !one.is_noise;
         edge.is_external |= role == Role::External && one.is_shifted();
         if caller != one.blamed && one.is_notable() {
             services.entry(caller).or_default().evidence.push(one);
@@ -171,7 +204,7 @@ pub(crate) fn services<'e, 's>(
 
     let mut scored = Vec::new();
     for (&name, service) in services.iter().filter(|(_, one)| !one.evidence.is_empty()) {
-        let mut network = service.network(most_time);
+        let mut network = service.network(largest);
         // Its only slow edge is better explained by a service with more of them, or else by the callee.
         if let [(other, is_incoming, edge)] = service.shifted()[..]
             && let Some(other) = services.get(other)
@@ -186,7 +219,7 @@ pub(crate) fn services<'e, 's>(
             let alike = || other.edges.iter().filter(|edge| edge.1 != is_incoming);
             let slow = alike().filter(|edge| edge.2.is_shifted).count();
             if is_explained || (slow > 1 && 2 * slow > alike().count()) {
-                network = network.min(other.network(most_time)) / 2.0;
+                network = network.min(other.network(largest)) / 2.0;
             }
         }
         let mut evidence = service.evidence.clone();
@@ -199,6 +232,7 @@ pub(crate) fn services<'e, 's>(
         });
     }
     rank_backlogs_after_causes(compared, &mut scored);
+    rank_pools_after_databases(&mut scored);
     scored.cold_sort_by(|a, b| b.score.total_cmp(&a.score));
     let best = scored.first().map_or(0.0, |first| first.score);
     scored.retain(|one| one.score >= LEAST_SCORE * best);

@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 
 use crate::database::ServicesWithRequests;
+use crate::evidence::NOTABLE_Z;
 use crate::limits::MIN_TRACES;
-use crate::summary::{Group, Link, Shape, Stratum, Summary, Table};
+use crate::statistics::Events;
+use crate::summary::{Group, Link, Operation, Role, Shape, Stratum, Summary, Table};
 use crate::sums::{Calls, Outcomes, Requests, Sum, Timing, UNIT, Weights, ratio};
 
 /// Traces without a root are compared if they are this share of the baseline, as for a reader who may not see the roots.
@@ -36,6 +38,9 @@ pub(crate) struct Compared<'s> {
     pub strata: Vec<&'s Stratum>,
     pub requests: Vec<[Requests; 2]>,
     pub timings: Vec<Row<'s, Group, Timing>>,
+    /// The rows of [`Role::Request`] and of [`Role::Backoff`], which are not among `timings`.
+    pub durations: Vec<Row<'s, Group, Timing>>,
+    pub backoffs: Vec<Row<'s, Group, Timing>>,
     pub calls: Vec<Row<'s, Link, Calls>>,
     /// Of all of `requests`.
     pub totals: [Requests; 2],
@@ -58,11 +63,22 @@ fn rows<'s, K, V>(
     rows.collect()
 }
 
+/// Returns those of some sorted rows that have a key.
+pub(crate) fn rows_with<'r, 's, K: Ord, V>(
+    rows: &'r [Row<'s, K, V>],
+    key: &K,
+) -> &'r [Row<'s, K, V>] {
+    &rows[rows.partition_point(|row| row.key < key)..rows.partition_point(|row| row.key <= key)]
+}
+
 impl<'s> Compared<'s> {
     pub fn new(summaries: [&'s Summary; 2]) -> Self {
         let mut all = Table::pair(summaries.map(|summary| &summary.requests));
         let services = summaries.map(|summary| {
-            let timings = summary.timings.iter();
+            let timings = summary
+                .timings
+                .iter()
+                .filter(|(key, _)| !key.0.is_second_observation());
             ServicesWithRequests::new(
                 timings.map(|((group, stratum), timing)| {
                     (&group.operation, &stratum.root, timing.weights.traces)
@@ -108,11 +124,16 @@ impl<'s> Compared<'s> {
                 requests.push(sides);
             }
         }
+        let mut timings = rows(Table::pair(summaries.map(|one| &one.timings)), &strata);
+        let [durations, backoffs] = [Role::Request, Role::Backoff]
+            .map(|role| timings.extract_if(.., |row| row.key.role == role).collect());
         Self {
             summaries,
             strata: strata.keys().copied().collect(),
             requests,
-            timings: rows(Table::pair(summaries.map(|one| &one.timings)), &strata),
+            timings,
+            durations,
+            backoffs,
             calls: rows(Table::pair(summaries.map(|one| &one.calls)), &strata),
             totals,
             incomplete,
@@ -153,7 +174,12 @@ impl<'s> Compared<'s> {
                     pooled.details.outcomes.add(stratum(at), outcomes);
                 }
             }
-            for row in &self.timings {
+            for row in self
+                .timings
+                .iter()
+                .chain(&self.durations)
+                .chain(&self.backoffs)
+            {
                 if let Some(timing) = row.sides[side] {
                     let key = (row.key.clone(), stratum(row.stratum));
                     pooled.timings.add(key, timing);
@@ -190,6 +216,57 @@ impl<'s> Compared<'s> {
             .details
             .outcomes
             .get(self.strata[stratum])
+    }
+
+    /// Returns the rows of all groups of an operation.
+    pub fn timings_of(&self, operation: &Operation) -> &[Row<'s, Group, Timing>] {
+        let rows = &self.timings[self
+            .timings
+            .partition_point(|row| row.key.operation < *operation)..];
+        &rows[..rows.partition_point(|row| row.key.operation == *operation)]
+    }
+
+    /// Returns the weighted nanoseconds that a row of `backoffs` has added to its stratum: the pauses, and the repeated attempts.
+    pub fn added_by_retries(&self, row: &Row<'_, Group, Timing>) -> f64 {
+        let attempts = rows_with(
+            &self.calls,
+            &Link {
+                parent: None,
+                child: row.key.operation.clone(),
+            },
+        );
+        let attempts = attempts
+            .iter()
+            .find(|attempts| attempts.stratum == row.stratum);
+        let time = |side: usize| {
+            let attempt = attempts
+                .and_then(|attempts| attempts.sides[side])
+                .map_or(0.0, |calls| ratio(calls.time, calls.calls));
+            row.sides[side].map_or(0.0, |pauses| {
+                pauses.totals.time as f64 + attempt * pauses.totals.calls as f64
+            })
+        };
+        let [before, after] = &self.requests[row.stratum];
+        (time(1) - time(0) * ratio(after.weights.sum, before.weights.sum)).max(0.0)
+    }
+
+    /// Returns how many more requests and messages fail than chance explains, for each request. None: the summaries do not say.
+    pub fn added_failures(&self) -> Option<f64> {
+        let added = self.durations.chunk_by(|a, b| a.key == b.key).map(|rows| {
+            let (mut events, mut added) = (Events::default(), 0.0);
+            for sides in rows.iter().filter_map(Row::both) {
+                let shares = sides.map(|side| ratio(side.failed, side.weights.sum));
+                self.sizes(sides.map(|side| &side.weights))
+                    .inspect(|sizes| events.add(*sizes, shares));
+                added += (shares[1] - shares[0]) * sides[1].weights.sum as f64;
+            }
+            if events.z() > NOTABLE_Z {
+                added.max(0.0)
+            } else {
+                0.0
+            }
+        });
+        (!self.durations.is_empty()).then(|| self.per_request(1, added.sum()))
     }
 
     /// A weighted sum for each request of a side.

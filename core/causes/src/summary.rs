@@ -70,6 +70,14 @@ pub(crate) enum Role {
     Outlasted,
     /// A second observation of a consumer: the time that its message has waited in the peer. Release 0.3 cannot decode it.
     Queue,
+    /// Self time: waiting for a pooled connection to the peer. Release 0.4 cannot decode this role and the following ones.
+    Pool,
+    /// Like `Queue`, for a wait of whole minutes, which may have been asked for.
+    RoundWait,
+    /// A second observation of a root or a consumer: its duration, and whether it has failed.
+    Request,
+    /// A second observation of a retry: the pause before it.
+    Backoff,
 }
 
 /// Spans whose times are comparable.
@@ -94,14 +102,17 @@ impl Group {
 
     /// Returns whether its spans are also in another group.
     pub fn is_second_observation(&self) -> bool {
-        self.role == Role::Queue || self.is(FOREGROUND)
+        matches!(
+            self.role,
+            Role::Queue | Role::RoundWait | Role::Request | Role::Backoff
+        ) || self.is(FOREGROUND)
     }
 
     /// What the spans call; may be empty.
     pub fn called(&self) -> &str {
         match self.role {
             Role::Own => "",
-            Role::Call | Role::External | Role::Outlasted | Role::Queue => &self.peer,
+            _ => &self.peer,
         }
     }
 }
@@ -234,6 +245,28 @@ impl<K: Key, V: Sum> Table<K, V> {
 
 /// A service, a span name, and OTLP's number for a kind.
 pub type OperationKey = (String, String, u8);
+
+/// The release whose rules a summary follows. Only summaries of one dialect merge, so during a rolling upgrade all processes use
+/// that of the oldest.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum SummaryDialect {
+    /// Without queues and details, and with errors by span.
+    Release03,
+    /// Without the durations of requests, kinds of waiting, ports, and means over time.
+    Release04,
+    #[default]
+    Current,
+}
+
+impl SummaryDialect {
+    /// Returns the dialect to fall back to if a peer refuses this one.
+    pub fn previous(self) -> Self {
+        match self {
+            Self::Current => Self::Release04,
+            Self::Release04 | Self::Release03 => Self::Release03,
+        }
+    }
+}
 
 /// What a summary is made for.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use rkyv::{Archive, Deserialize, Serialize};
 
 use crate::limits::{TABLE_ROWS, TIMELINE_CELLS};
-use crate::summary::{CONSUMER, Key as _, Operation, Table};
+use crate::summary::{Key as _, Operation, Table};
 use crate::sums::Sum;
 
 /// The weight of a span that stands only for itself. Units are coarse, so that sums fit 64 bits.
@@ -14,8 +14,8 @@ pub(crate) const LOG_UNIT: f64 = 256.0;
 /// Before it gives up other detail, a timeline has at least about so many intervals.
 const INTERVALS: u64 = 128;
 
-/// The kind of a series that has the queue times of a consumer in place of its durations.
-pub(crate) const QUEUE_TIME: u8 = 0x40 | CONSUMER;
+/// Added to the kind of a series that has queue times in place of durations.
+pub(crate) const QUEUE_TIME: u8 = 0x40;
 /// Added to the kind of a series that has durations less those of the calls below. These show a fault where it begins.
 pub(crate) const OWN_TIME: u8 = 0x20;
 
@@ -29,6 +29,19 @@ pub(crate) struct Moments {
     pub logs: u64,
     pub log_squares: u64,
     pub failed: u64,
+    /// The encoded summary has it apart, since release 0.4 does not know it.
+    #[rkyv(with = rkyv::with::Skip)]
+    pub harm: HarmSums,
+}
+
+/// What the harm of a change is estimated from. It is all 0 in the dialects of earlier releases.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub(crate) struct HarmSums {
+    /// The weighted sum of microseconds.
+    pub micros: u64,
+    pub longest_millis: u32,
+    /// The part of [`Moments::failed`] in whose traces a request has failed too.
+    pub failed_requests: u32,
 }
 
 impl Sum for Moments {
@@ -40,6 +53,10 @@ impl Sum for Moments {
         self.logs.add(&other.logs);
         self.log_squares.add(&other.log_squares);
         self.failed.add(&other.failed);
+        let (own, other) = (&mut self.harm, other.harm);
+        own.micros.add(&other.micros);
+        own.longest_millis = own.longest_millis.max(other.longest_millis);
+        own.failed_requests = own.failed_requests.saturating_add(other.failed_requests);
     }
 }
 
@@ -80,7 +97,8 @@ pub(crate) struct Timeline {
     pub level: u8,
     pub widest: u8,
     pub series: BTreeMap<Series, Cells>,
-    /// When each version, as the name of an operation, first appears in its service.
+    /// When each version, as the name of an operation, first appears in its service within each [period](Self::version_shift).
+    /// The kind is the low byte of the period.
     pub versions: Table<Operation, Earliest>,
     cells: usize,
     name_bytes: usize,
@@ -102,6 +120,11 @@ impl Timeline {
             widest,
             ..Self::default()
         }
+    }
+
+    /// Versions are noted once in 2^this seconds, which is a 16th to a 32nd of the range.
+    pub fn version_shift(&self) -> u8 {
+        self.widest + 2
     }
 
     /// An interval has 2^this seconds.

@@ -12,13 +12,15 @@ use crate::attributes::Profiles;
 use crate::limits::ENCODED_BYTES;
 use crate::summary::{Details, Group, Key, Link, Operation, Site, Stratum, Summary, Table};
 use crate::sums::{Calls, Outcomes, Requests, Sum, Timing, Totals};
-use crate::timeline::{Cells, Earliest, Series, Timeline};
+use crate::timeline::{Cells, Earliest, HarmSums, Series, Timeline};
 
 const VERSION: u8 = 1;
 /// Of a summary with a timeline. Release 0.2 never asks for one.
 const TIMELINE_VERSION: u8 = 2;
 /// Of a summary with [`Details`]. Release 0.3 never asks for one.
 const DETAILS_VERSION: u8 = 3;
+/// Of a timeline with [`HarmSums`], which follow in the order of its cells. Release 0.4 never asks for one.
+const HARM_VERSION: u8 = 4;
 const ZSTD_LEVEL: i32 = 1;
 
 /// Whether the table is cut, and its rows.
@@ -120,7 +122,23 @@ impl Summary {
             calls: rows(&self.calls),
             sites: rows(&self.sites),
         };
+        let harms = Vec::from_iter(
+            self.timeline
+                .series
+                .values()
+                .flatten()
+                .map(|cell| cell.1.harm),
+        );
         let (version, plain) = match self.timeline.series.is_empty() {
+            _ if harms.iter().any(|harm| *harm != HarmSums::default()) => (
+                HARM_VERSION,
+                rkyv::to_bytes::<Failure>(&(
+                    form,
+                    TimelineForm::new(&self.timeline),
+                    DetailsForm::new(&self.details),
+                    harms,
+                )),
+            ),
             _ if self.details != Details::default() => (
                 DETAILS_VERSION,
                 rkyv::to_bytes::<Failure>(&(
@@ -142,7 +160,7 @@ impl Summary {
 
     pub fn decode(bytes: &[u8]) -> Result<Self, Damage> {
         const INVALID: Damage = Damage("invalid summary of traces");
-        let Some((&version @ (VERSION..=DETAILS_VERSION), pressed)) = bytes.split_first() else {
+        let Some((&version @ (VERSION..=HARM_VERSION), pressed)) = bytes.split_first() else {
             return Err(Damage("unsupported version of a summary of traces"));
         };
         let mut plain = Vec::new();
@@ -152,6 +170,15 @@ impl Summary {
         let forms = match version {
             VERSION => rkyv::from_bytes::<SummaryForm, Failure>(&plain)
                 .map(|form| (form, Timeline::default(), Details::default())),
+            HARM_VERSION => rkyv::from_bytes::<
+                (SummaryForm, TimelineForm, DetailsForm, Vec<HarmSums>),
+                Failure,
+            >(&plain)
+            .map(|(form, mut timeline, details, harms)| {
+                let cells = timeline.series.iter_mut().flat_map(|series| &mut series.1);
+                cells.zip(harms).for_each(|(cell, harm)| cell.1.harm = harm);
+                (form, timeline.read(), details.read())
+            }),
             DETAILS_VERSION => {
                 rkyv::from_bytes::<(SummaryForm, TimelineForm, DetailsForm), Failure>(&plain)
                     .map(|(form, timeline, details)| (form, timeline.read(), details.read()))

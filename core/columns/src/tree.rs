@@ -7,7 +7,7 @@ use std::hash::BuildHasher as _;
 
 use foldhash::fast::RandomState;
 use vivace_block::nested::{Child, NestedSets};
-use vivace_semconv::kind::{CONSUMER, PRODUCER};
+use vivace_semconv::has_queue_time;
 use vivace_traceql::Intrinsic;
 
 use crate::cells::{CellKind, Cells, Kinds, lasting};
@@ -351,14 +351,15 @@ impl Tree {
         &self.times
     }
 
-    /// By place: how long after the end of its producer a consumer starts.
+    /// By place: how long after the end of the span that has sent a message its receiver starts.
     pub fn queue_times(&mut self) -> &[u64] {
+        let kind = |span: &TreeSpan| u8::try_from(span.kind).unwrap_or(0);
         self.times.clear();
         self.times
             .extend(self.spans.iter().zip(&self.parents).map(|(span, &parent)| {
                 match self.spans.get(parent as usize) {
                     Some(parent)
-                        if (parent.kind, span.kind) == (PRODUCER.into(), CONSUMER.into()) =>
+                        if has_queue_time(kind(parent), kind(span), span.start > parent.end()) =>
                     {
                         lasting(span.start.saturating_sub(parent.end()))
                     }

@@ -19,6 +19,8 @@ pub(crate) const DB_SYSTEM: &str = "db.system";
 pub const CALLEE: [&str; 3] = [PEER_SERVICE, SERVICE_PEER_NAME, SERVER_SERVICE_NAME];
 /// The host that a client or producer span calls.
 pub const HOST: [&str; 2] = [SERVER_ADDRESS, NET_PEER_NAME];
+/// The port that a client or producer span calls.
+pub const SERVER_PORT: [&str; 2] = ["server.port", "net.peer.port"];
 /// The port at the other end of a connection. That of a client is ephemeral.
 pub const PEER_PORT: [&str; 4] = [
     "client.port",
@@ -40,6 +42,28 @@ pub const MESSAGING_SYSTEM: [&str; 2] = ["messaging.system.name", "messaging.sys
 /// A queue or topic.
 pub const MESSAGING_DESTINATION: [&str; 2] =
     ["messaging.destination.name", "messaging.destination"];
+/// The pattern of a destination whose name has an ID in it.
+pub const MESSAGING_DESTINATION_TEMPLATE: &str = "messaging.destination.template";
+/// True for a destination with a generated name.
+pub const MESSAGING_GENERATED_DESTINATION: [&str; 3] = [
+    "messaging.destination.temporary",
+    "messaging.destination.anonymous",
+    "messaging.temp_destination",
+];
+pub const MESSAGING_PARTITION: [&str; 3] = [
+    "messaging.destination.partition.id",
+    "messaging.kafka.destination.partition",
+    "messaging.kafka.partition",
+];
+/// A delay, or a time, that the sender has asked for. 0 means none.
+pub const MESSAGING_SCHEDULE: [&str; 6] = [
+    "celery.countdown",
+    "celery.eta",
+    "messaging.bullmq.job.delay",
+    "messaging.bullmq.job.opts.delay",
+    "messaging.rocketmq.message.delay_time_level",
+    "messaging.rocketmq.message.delivery_timestamp",
+];
 /// The type of the operation, or else the name that the messaging system has for it.
 pub const MESSAGING_OPERATION: [&str; 3] = [
     "messaging.operation.type",

@@ -5,12 +5,17 @@ mod peer;
 mod status;
 #[cfg(test)]
 mod typescript;
+mod waits;
 
 pub use peer::{
     PEER_NAME, SERVICE_GRAPH_DATABASE, SERVICE_GRAPH_DATABASE_ADDRESS, SERVICE_GRAPH_PEER,
-    is_ambiguous_name, url_host,
+    is_ambiguous_name, url_host, url_port, url_without_secrets,
 };
 pub use status::{Overload, overload_condition, overloads, restates_failure};
+pub use waits::{
+    CONNECT_NAMES, POOL_WAIT_PATTERNS, has_queue_time, is_poll_name, is_pool_wait_name,
+    may_receive_from,
+};
 
 /// The values of [`keys::MESSAGING_OPERATION`] of a span that fetches messages, as opposed to one that processes them.
 pub const RECEIVE_OPERATIONS: [&str; 2] = ["receive", "poll"];

@@ -58,16 +58,31 @@ pub fn is_ambiguous_name(name: &str) -> bool {
         || name.parse::<SocketAddr>().is_ok()
 }
 
+/// Returns the scheme of an absolute URL, its host with the port, and its path.
+fn url_parts(url: &str) -> Option<[&str; 3]> {
+    let (scheme, rest) = url.split(['?', '#']).next()?.split_once("://")?;
+    let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+    (!scheme.contains('/')).then_some([scheme, authority.rsplit('@').next()?, path])
+}
+
 /// Returns the host of an absolute URL, without credentials and port.
 pub fn url_host(url: &str) -> Option<&str> {
-    let (scheme, rest) = url.split_once("://")?;
-    let authority = rest.split(['/', '?', '#']).next()?;
-    let address = authority.rsplit('@').next()?;
+    let [_, address, _] = url_parts(url)?;
     let host = match address.strip_prefix('[') {
         Some(ipv6) => ipv6.split(']').next()?,
         None => address.split(':').next()?,
     };
-    (!host.is_empty() && !scheme.contains(['/', '?', '#'])).then_some(host)
+    (!host.is_empty()).then_some(host)
+}
+
+/// Returns the port that an absolute URL states.
+pub fn url_port(url: &str) -> Option<u16> {
+    url_parts(url)?[1].rsplit_once(':')?.1.parse().ok()
+}
+
+/// Returns an absolute URL without its credentials, query and fragment.
+pub fn url_without_secrets(url: &str) -> Option<String> {
+    url_parts(url).map(|[scheme, address, path]| format!("{scheme}://{address}{path}"))
 }
 
 #[cfg(test)]
@@ -86,6 +101,12 @@ mod tests {
         ] {
             assert_eq!(url_host(url), host, "{url}");
         }
+        let url = "https://ada:p@ss@bank.test:8443/a@b?key=1";
+        assert_eq!([url, "http://[::1]/a:1"].map(url_port), [Some(8443), None]);
+        assert_eq!(
+            url_without_secrets(url).unwrap(),
+            "https://bank.test:8443/a@b"
+        );
     }
 
     #[test]

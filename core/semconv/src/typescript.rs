@@ -2,7 +2,8 @@
 
 use crate::keys::*;
 use crate::{
-    RECEIVE_OPERATIONS, RESPONSE_WRITER_ATTRIBUTE, RESPONSE_WRITER_NAMES, is_request, kind,
+    CONNECT_NAMES, POOL_WAIT_PATTERNS, RECEIVE_OPERATIONS, RESPONSE_WRITER_ATTRIBUTE,
+    RESPONSE_WRITER_NAMES, is_request, kind,
 };
 
 const TABLE: &str = concat!(
@@ -45,7 +46,9 @@ fn the_explorer_has_the_same_table() {
         RECEIVE_OPERATIONS,
         DATABASE_STATEMENT,
         RESPONSE_WRITER_NAMES,
-        RESPONSE_WRITER_ATTRIBUTE
+        RESPONSE_WRITER_ATTRIBUTE,
+        CONNECT_NAMES,
+        POOL_WAIT_PATTERNS
     );
     let table = format!(
         "// Generated from core/semconv by `{REGENERATE}`.\n{lists}export const REQUEST_KINDS: string[] = {handlers:?}\n"

@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use vivace_causes::{SummaryKind, TraceSample};
+use vivace_causes::{SummaryDialect, SummaryKind, TraceSample};
 use vivace_columns::Level;
 use vivace_engine::AnswerOptions;
 use vivace_query_metrics::MetricsRequest;
@@ -29,8 +29,8 @@ pub struct CausesQuestion {
     pub excluded: Vec<RangeInclusive<u64>>,
     pub sample: TraceSample,
     pub kind: SummaryKind,
-    /// Release 0.3 can answer it, and later ones answer alike. It is for a side or a timeline, samples by hash, and excludes nothing.
-    pub is_compatible: bool,
+    /// A question for release 0.3 is for a side or a timeline, samples by hash, and excludes nothing.
+    pub dialect: SummaryDialect,
 }
 
 impl CausesQuestion {
@@ -44,7 +44,7 @@ impl CausesQuestion {
             excluded: Vec::new(),
             sample: TraceSample::by_hash(1.0),
             kind: SummaryKind::Side,
-            is_compatible: false,
+            dialect: SummaryDialect::Current,
         }
     }
 }

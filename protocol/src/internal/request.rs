@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use vivace_causes::SummaryDialect;
 use vivace_model::TraceId;
 
 use super::caller::Caller;
@@ -11,8 +12,8 @@ use super::lookup::BlockLookup;
 use super::question::Question;
 use super::source::Source;
 
-/// What this release can answer. A peer announces its level, and gets no request of a higher one. Release 0.2 has level 0, and 0.3 level 1.
-pub const PROTOCOL_LEVEL: u32 = 2;
+/// What this release can answer. A peer announces its level, and gets no request of a higher one. Releases 0.2 to 0.4 have levels 0 to 2.
+pub const PROTOCOL_LEVEL: u32 = 3;
 
 /// A question to a querier, or to a live store that has the live data which it names.
 #[derive(Clone, Debug)]
@@ -89,12 +90,17 @@ impl Request {
 
     /// The [`PROTOCOL_LEVEL`] that a peer needs for it.
     pub fn level(&self) -> u32 {
-        match self {
-            Self::Run { job, .. } | Self::RunLive { job, .. } | Self::RunLiveTraces { job, .. }
-                if matches!(&job.question, Question::Causes(causes) if !causes.is_compatible) =>
-            {
-                2
+        if let Self::Run { job, .. } | Self::RunLive { job, .. } | Self::RunLiveTraces { job, .. } =
+            self
+            && let Question::Causes(causes) = &job.question
+        {
+            match causes.dialect {
+                SummaryDialect::Current => return 3,
+                SummaryDialect::Release04 => return 2,
+                SummaryDialect::Release03 => {}
             }
+        }
+        match self {
             Self::Run {
                 source: Source::SortKeys { .. },
                 ..
@@ -102,7 +108,8 @@ impl Request {
             | Self::RunLiveTraces { .. }
             | Self::ListLivePage { .. }
             | Self::GatherLivePage { .. } => 1,
-            Self::WithHidden { .. } | Self::KeepHidden { .. } => 2,
+            Self::WithHidden { request, .. } => request.level().max(2),
+            Self::KeepHidden { .. } => 2,
             _ => 0,
         }
     }

@@ -180,7 +180,7 @@ fn greeting(addresses: &Addresses, folder: &Path) -> String {
 A shop has sent two hours of traces, and sends more each second. Some of its requests
 have been slow for {} minutes. To find out why, click \"Why is it slow?\", or run:
 
-  vivace query causes{server}
+  vivace query causes --since 1h --baseline auto{server}
 
 Press Ctrl-C to stop.",
         clean(&folder.to_string_lossy()),

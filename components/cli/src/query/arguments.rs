@@ -101,7 +101,7 @@ pub struct Causes {
     /// That also happens if no range or baseline is given, and the default ones have too few traces.
     #[arg(long, value_parser = ["auto"], conflicts_with_all = ["baseline_start", "baseline_end", "baseline_query"])]
     pub baseline: Option<String>,
-    /// Of several changes, explains the one that began nearest to this time (default: the newest that still lasts).
+    /// Of several changes, explains the one that began nearest to this time (default: the most harmful that still lasts).
     #[arg(
         long,
         value_name = "TIME",

@@ -35,7 +35,10 @@ fn row(one: &CriticalTime) -> Vec<String> {
     };
     vec![
         service_name(&one.service).to_owned(),
-        one.operation.clone(),
+        match &one.competing_endpoint {
+            Some(endpoint) => format!("{} (in {})", one.operation, endpoint.operation),
+            None => one.operation.clone(),
+        },
         one.peer.clone(),
         duration(one.baseline),
         duration(one.observed),

@@ -41,7 +41,7 @@ test("an N+1, one customer's errors and a slow queue are found", { timeout: 15 *
     return page
   }
 
-  const queue = await reach('Queue time', ['mailer run/mailer.send_invoice ← mail', 'Queue time'])
+  const queue = await reach('Mean queue time', ['mailer run/mailer.send_invoice ← mail', 'Queue time'])
   await texts(queue.locator('.row.active .queued')).toEqual([expect.stringMatching(/\d s in the queue$/)])
 
   const error = await open('', {}, front.url)

@@ -4,7 +4,8 @@ use std::ops::RangeInclusive;
 
 use vivace_boxed::boxed;
 use vivace_causes::{
-    Change, Changes, Coverage, Period, Report, Status, SummaryKind, TraceSample, find_changes,
+    Change, Changes, Coverage, Period, Report, Status, SummaryDialect, SummaryKind, TraceSample,
+    find_changes,
 };
 use vivace_protocol::internal::{CausesQuestion, TraceSelection};
 use vivace_traceql::parse;
@@ -93,10 +94,10 @@ impl Analysis<'_> {
                 break;
             }
         }
-        let Some((at, mut ranking, [_, observed])) = confirmed else {
+        let Some((at, mut ranking, sides)) = confirmed else {
             return Ok(unexplained.unwrap_or(searched.unchanged));
         };
-        if observed.traces.query != traces.query {
+        if sides[1].traces.query != traces.query {
             ranking.report.message +=
                 " The operation is rare, so only traces that have it were compared.";
         }
@@ -108,7 +109,7 @@ impl Analysis<'_> {
             deploys,
             changes,
         });
-        self.with_attributes(ranking, &observed).await
+        self.with_attributes(ranking, &sides).await
     }
 
     /// Looks among stored traces only, so that the border to the samplers' recent ones is no change.
@@ -118,7 +119,7 @@ impl Analysis<'_> {
             .pilot(&self.question(traces), PILOT_RATE, Sources::Stored)
             .await?;
         // Release 0.3 could not add the rare operations.
-        let rate = if self.is_compatible {
+        let rate = if self.dialect == SummaryDialect::Release03 {
             1.0
         } else {
             1.0 / ((pilot.traces / TIMELINE_TRACES).ceil() as u64).next_power_of_two() as f64
@@ -149,6 +150,7 @@ impl Analysis<'_> {
             let sampled = &timelines[0].0.summary;
             let of_spans = CausesQuestion {
                 kind: sampled.rare_operations(seconds(&traces)),
+                dialect: self.dialect,
                 ..CausesQuestion::all(first..=last.min(self.settled), u64::MAX)
             };
             let rare = self.summarize(&of_spans, Sources::Stored).await?;
@@ -212,7 +214,7 @@ impl Analysis<'_> {
                 start.max(first)..=if side.is_open { last } else { end.min(last) };
             question.excluded = side
                 .excluded()
-                .filter(|_| !self.is_compatible)
+                .filter(|_| self.dialect != SummaryDialect::Release03)
                 .map(nanos)
                 .collect();
             *count = pilot.traces * side.share;

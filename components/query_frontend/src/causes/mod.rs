@@ -7,7 +7,7 @@ mod summaries;
 use std::time::Duration;
 
 use serde::Serialize;
-use vivace_causes::{AttributeReport, Status};
+use vivace_causes::{AttributeReport, Status, SummaryDialect};
 use vivace_protocol::internal::Caller;
 use vivace_shards::http::Response;
 use vivace_shards::memory::{Kind, try_charge};
@@ -73,9 +73,9 @@ impl Analysis<'_> {
             match ranking {
                 // All parts of both sides have to be summarized alike, so it starts over.
                 Err(QueryError::Source(TraceSourceError::Unsupported(_)))
-                    if !self.is_compatible =>
+                    if self.dialect != SummaryDialect::Release03 =>
                 {
-                    self.is_compatible = true
+                    self.dialect = self.dialect.previous()
                 }
                 ranking => return Ok(Found::Ranking(Box::new(ranking?))),
             }
@@ -120,7 +120,7 @@ impl Api {
                     api: self,
                     query,
                     settled: unix_nanos().saturating_sub(nanos(SETTLING)),
-                    is_compatible: false,
+                    dialect: SummaryDialect::Current,
                     progress: Progress::default(),
                 };
                 let mut found = analysis.answer(&*query.current_plan(&call, plan)?).await?;

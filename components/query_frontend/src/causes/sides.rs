@@ -5,7 +5,7 @@ use vivace_boxed::boxed;
 use vivace_causes::limits::PROFILES;
 use vivace_causes::{
     AttributeReport, Change, ChangeReport, Comparison, Deploy, Period, Profiles, Report, Summary,
-    SummaryKind, rank, rank_change,
+    SummaryDialect, SummaryKind, rank, rank_change,
 };
 use vivace_protocol::internal::{CausesQuestion, TraceSelection};
 use vivace_shards::memory::{Kind, try_charge};
@@ -81,6 +81,7 @@ impl Ranking {
         self.excluded.clear();
         for change in self.found.iter_mut().flat_map(|found| &mut found.changes) {
             change.series.clear();
+            change.mean_series.clear();
         }
     }
 }
@@ -104,7 +105,7 @@ impl Analysis<'_> {
             }
         }
         let ranking = self.rank(&sides, None).await?;
-        self.with_attributes(ranking, &sides[1]).await
+        self.with_attributes(ranking, &sides).await
     }
 
     #[boxed]
@@ -116,9 +117,9 @@ impl Analysis<'_> {
         let after = self.summarize(&sides[1], Sources::WithRecent).await?;
         let before = self.summarize(&sides[0], Sources::WithRecent).await?;
         let summaries = [before.summary, after.summary];
-        // Ranking makes tables of references, and at most one copy.
+        // Ranking makes tables of references, and at most two copies.
         let bytes = summaries.iter().map(Summary::memory_bytes).sum::<usize>();
-        let _ranking = try_charge(bytes as u64, Kind::Query).map_err(no_memory)?;
+        let _ranking = try_charge(2 * bytes as u64, Kind::Query).map_err(no_memory)?;
         let report = by_size(
             summaries.iter().map(Summary::rows).sum(),
             move || match change {
@@ -143,10 +144,12 @@ impl Analysis<'_> {
     pub async fn with_attributes(
         &mut self,
         mut ranking: Ranking,
-        observed: &CausesQuestion,
+        [baseline, observed]: &[CausesQuestion; 2],
     ) -> Result<Ranking, QueryError> {
-        let Some((comparisons, share)) =
-            ranking.report.comparisons().filter(|_| !self.is_compatible)
+        let Some((comparisons, share)) = ranking
+            .report
+            .comparisons()
+            .filter(|_| self.dialect != SummaryDialect::Release03)
         else {
             return Ok(ranking);
         };
@@ -165,8 +168,29 @@ impl Analysis<'_> {
             }
             summarized => summarized?,
         };
-        by_size(summary.rows(), move || {
+        let (mut ranking, summary) = by_size(summary.rows(), move || {
             ranking.report.add_attributes(&summary);
+            (ranking, summary)
+        })
+        .await?;
+        // If a fault hits all observed traces of an operation, only the baseline can show what is new in them.
+        let Some((comparison, share)) = ranking.report.baseline_comparison() else {
+            return Ok(ranking);
+        };
+        let question = CausesQuestion {
+            kind: SummaryKind::Attributes(vec![comparison]),
+            sample: baseline.sample.reduced(share),
+            ..baseline.clone()
+        };
+        let Summarized {
+            summary: earlier,
+            charge: _charge,
+        } = match self.summarize(&question, Sources::WithRecent).await {
+            Err(QueryError::Source(TraceSourceError::TooLarge(_))) => return Ok(ranking),
+            summarized => summarized?,
+        };
+        by_size(summary.rows(), move || {
+            ranking.report.add_new_values(&earlier, &summary);
             ranking
         })
         .await

@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use vivace_boxed::boxed;
-use vivace_causes::{Summary, TraceSample};
+use vivace_causes::{Summary, SummaryDialect, TraceSample};
 use vivace_protocol::internal::{CausesQuestion, TraceSelection};
 use vivace_shards::memory::{Charge, Kind, charge};
 use vivace_shards::{breathe, side};
@@ -28,7 +28,7 @@ pub(super) struct Analysis<'a> {
     pub query: &'a Scheduled<'a>,
     /// See [`CausesQuestion`] for these two.
     pub settled: u64,
-    pub is_compatible: bool,
+    pub dialect: SummaryDialect,
     pub progress: Progress,
 }
 
@@ -87,7 +87,7 @@ impl Analysis<'_> {
     pub fn question(&self, traces: &TraceSelection) -> CausesQuestion {
         CausesQuestion {
             traces: traces.clone(),
-            is_compatible: self.is_compatible,
+            dialect: self.dialect,
             ..CausesQuestion::all(0..=0, self.settled)
         }
     }

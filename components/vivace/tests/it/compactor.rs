@@ -16,6 +16,32 @@ const HOUR: u64 = 3_600_000_000_000;
 const PATIENCE: Duration = Duration::from_secs(60);
 
 #[test]
+fn one_process_and_a_compactor_serve_during_their_shutdown_delay() -> Result {
+    let server = Server::with_yaml(&format!("{BLOCKS}shutdown_delay: 1h\n"))?;
+    let compactor = Server::start_with(Options {
+        extra_yaml: format!(
+            "shards: 1\nshutdown_delay: 1h\nbackend_worker: {{backend_scheduler_addr: '127.0.0.1:{}'}}\n",
+            server.grpc
+        ),
+        flags: vec!["-target=compactor".to_owned()],
+        ..Options::default()
+    })?;
+    for process in [&server, &compactor] {
+        process.signal("TERM")?;
+        eventually(PATIENCE, || Ok(process.get("/ready")?.status == 503))?;
+    }
+    for trace in 1..=2 {
+        store(&server, trace, unix_nanos() - HOUR, false)?;
+        assert_eq!(
+            server.span_ids(&format!("{trace:02x}").repeat(16))?.len(),
+            1
+        );
+    }
+    assert_eq!(compactor.get("/metrics")?.status, 200);
+    Ok(())
+}
+
+#[test]
 fn a_compactor_merges_blocks_and_leaves_retention_to_workers() -> Result {
     let mut writer = Server::with_yaml(BLOCKS)?;
     // In the middle of an hour, so that all are in one window.

@@ -4,17 +4,19 @@ use vivace_sort::ColdSort;
 
 use super::search::Sign;
 use super::{Coverage, Period, Signal};
-use crate::impact::{MINOR_ERRORS, MINOR_SHARE, MINOR_WAIT};
+use crate::harm::{NOISE_TIME, PAUSE_TIME, Severity};
 use crate::limits::PERIODS;
-use crate::report::SECOND;
+use crate::summary::CLIENT;
+use crate::timeline::OWN_TIME;
 
 /// A latency with a smaller shift may have drifted.
 const FAINT_SHIFT: f64 = 0.25;
-/// Twice the log-likelihood that tells two borders apart, and that of a pronounced change.
+/// Twice the log-likelihood that tells two borders apart.
 const DISTINCT_LIKELIHOOD: f64 = 10.0;
-const PRONOUNCED_LIKELIHOOD: f64 = 40.0;
-/// Until it is ranked, a change that adds fewer seconds counts as minor.
-const MINOR_SECONDS: f64 = 0.002;
+/// With less of it, a change may be chance, however harmful it looks.
+const CERTAIN_LIKELIHOOD: f64 = 40.0;
+/// Occurrences of one change differ by at most this factor in their harm to a request.
+const SIMILAR_HARM: f64 = 3.0;
 
 /// Rises that begin and end together.
 pub(super) struct Episode<'t> {
@@ -42,37 +44,81 @@ impl<'t> Episode<'t> {
             .unwrap_or(self.timing())
     }
 
-    /// Returns whether neither drift nor chance comes near it.
-    pub fn is_pronounced(&self) -> bool {
-        self.lead().rise.shift() >= 2.0 * FAINT_SHIFT
-            && self.lead().likelihood >= PRONOUNCED_LIKELIHOOD
+    /// Returns its harm to the requests of one second. Each operation above a fault has the same requests, so they do not add up.
+    pub fn harm_per_second(&self) -> f64 {
+        self.signs
+            .iter()
+            .map(Sign::harm_per_second)
+            .fold(0.0, f64::max)
+    }
+
+    pub fn total_harm(&self) -> f64 {
+        self.harm_per_second() * self.period().seconds() as f64
+    }
+
+    pub fn is_certain(&self) -> bool {
+        self.signs
+            .iter()
+            .any(|sign| sign.likelihood >= CERTAIN_LIKELIHOOD)
+    }
+
+    /// Returns whether the own work of several services has slowed, as on a busy host.
+    fn is_spread(&self) -> bool {
+        let own = self.signs.iter().filter(|sign| {
+            !sign.has_calls
+                && sign.operation.kind & !OWN_TIME != CLIENT
+                && sign.rise.signal == Signal::Latency
+                && matches!(sign.coverage, Coverage::Traces { .. })
+        });
+        let mut services = own.map(|sign| &sign.operation.service);
+        services
+            .next()
+            .is_some_and(|first| services.any(|other| other != first))
     }
 
     pub fn is_faint(&self) -> bool {
         self.lead().rise.shift() < FAINT_SHIFT
     }
 
-    pub fn is_minor(&self) -> bool {
-        let is_small = |Sign {
-                            track,
-                            durations,
-                            rise,
-                            ..
-                        }: &Sign<'_>| {
-            let [before, after] = rise.sides.map(|side| track.value(rise.signal, side));
-            after - before
-                < match rise.signal {
-                    Signal::Latency => MINOR_SECONDS.max(
-                        durations
-                            .as_ref()
-                            .map_or(before, |whole| whole.value(Signal::Latency, whole.all()))
-                            * MINOR_SHARE,
-                    ),
-                    Signal::Errors => MINOR_ERRORS,
-                    Signal::QueueTime => MINOR_WAIT / SECOND,
-                }
+    /// Returns an estimate, which a ranking replaces.
+    pub fn severity(&self) -> Severity {
+        let severity = self
+            .signs
+            .iter()
+            .map(Sign::severity)
+            .max()
+            .unwrap_or(Severity::Harmless);
+        let harm = self
+            .signs
+            .iter()
+            .map(Sign::harm_per_request)
+            .fold(0.0, f64::max);
+        let (timing, has_errors) = (
+            self.timing(),
+            self.signs
+                .iter()
+                .any(|sign| sign.rise.signal == Signal::Errors),
+        );
+        let is_small = if timing.is_brief {
+            harm < PAUSE_TIME
+        } else {
+            severity == Severity::Minor
         };
-        self.timing().is_brief || self.is_faint() || self.signs.iter().all(is_small)
+        if is_small && !timing.is_lasting && !has_errors {
+            Severity::Harmless
+        } else if timing.is_brief
+            || self.is_faint()
+            || harm < 3.0 * NOISE_TIME && self.is_spread()
+            || harm < NOISE_TIME && !timing.is_lasting
+        {
+            severity.min(Severity::Minor)
+        } else {
+            severity
+        }
+    }
+
+    pub fn is_minor(&self) -> bool {
+        self.severity() < Severity::Major
     }
 
     /// Returns whether it is an earlier occurrence of another episode.
@@ -81,6 +127,7 @@ impl<'t> Episode<'t> {
         let has = |episode: &Self, lead: &Sign<'_>| {
             episode.signs.iter().any(|sign| {
                 (sign.operation, sign.rise.signal) == (lead.operation, lead.rise.signal)
+                    && (1.0 / SIMILAR_HARM..SIMILAR_HARM).contains(&(sign.added / lead.added))
             })
         };
         self.period().end <= later.period().start

@@ -7,6 +7,7 @@ mod rises;
 mod search;
 mod segments;
 mod sides;
+mod silence;
 mod track;
 
 use std::cmp::Reverse;
@@ -19,14 +20,17 @@ use self::episodes::Episode;
 pub use self::report::{ChangeReport, Signal};
 use self::search::Sign;
 pub use self::sides::{Period, Side};
+use self::track::Track;
+use crate::harm::{NOISE_TIME, Severity};
 use crate::limits::{CHANGES, MINOR_CHANGES};
 use crate::record::PLACE_ATTRIBUTES;
 use crate::report::{Report, Status};
-use crate::summary::{CONSUMER, Operation, Summary};
+use crate::summary::{Operation, Summary};
 use crate::timeline::{OWN_TIME, QUEUE_TIME};
 
-/// Among changes that have ended, one counts less if it is shorter than this many seconds.
-const LONG_SECONDS: f64 = 300.0;
+/// A change that has ended within so many seconds is as urgent as a lasting one with a tenth of its harm.
+const JUST_ENDED_SECONDS: u64 = 120;
+const JUST_ENDED_WEIGHT: f64 = 0.1;
 /// Changes that are ranked for one request, at most.
 const RANKINGS: usize = 3;
 /// With this share of a change, a version has all of it.
@@ -63,6 +67,7 @@ impl Coverage {
 enum Urgency {
     Lasting,
     LastingMinor,
+    Beginning,
     Ended,
     EndedMinor,
     Unclear,
@@ -86,6 +91,11 @@ pub struct Change {
     pub(crate) is_faint: bool,
     /// In a range with pauses or bursts, a slow tail counts only in these services, where the timeline shows that it lasts.
     pub(crate) real_tails: Option<BTreeSet<Box<str>>>,
+    /// Other changes could not be left out of its baseline, and hide at least half of its harm.
+    pub(crate) has_harmed_baseline: bool,
+    harm_per_second: f64,
+    /// The timeline shows that a service or consumer has fallen silent with it.
+    pub(crate) has_silence: bool,
     /// It can be listed without a ranking.
     is_listed: bool,
     urgency: Urgency,
@@ -106,11 +116,20 @@ struct Searched<'t> {
     episodes: Vec<Episode<'t>>,
 }
 
-fn urgency(episode: &Episode<'_>) -> Urgency {
+fn urgency(episode: &Episode<'_>, data: Period) -> Urgency {
     match (episode.timing().is_lasting, episode.is_minor()) {
+        // It may still turn out to be a burst, but it matters more than what is long over.
+        (true, _)
+            if episode.timing().is_brief
+                && episode.is_certain()
+                && episode.lead().harm_per_request() >= 3.0 * NOISE_TIME =>
+        {
+            Urgency::Beginning
+        }
         _ if episode.timing().is_brief => Urgency::Brief,
         (true, false) => Urgency::Lasting,
         (true, true) => Urgency::LastingMinor,
+        (false, false) if episode.period().end + JUST_ENDED_SECONDS >= data.end => Urgency::Lasting,
         (false, false) => Urgency::Ended,
         (false, true) => Urgency::EndedMinor,
     }
@@ -131,7 +150,10 @@ pub fn find_changes(timelines: &[(Summary, Coverage)]) -> Changes {
     };
     let mut newest_first = Vec::from_iter(&searched.episodes);
     // A mere pause is left out of the comparisons, but not reported.
-    newest_first.retain(|episode| 3 * episode.period().seconds() >= search::least_seconds(data));
+    newest_first.retain(|episode| {
+        3 * episode.period().seconds() >= search::least_seconds(data)
+            && episode.severity() > Severity::Harmless
+    });
     newest_first.cold_sort_by_key(|episode| Reverse(episode.period()));
     let mut latest: Vec<(&Episode<'_>, Vec<Period>)> = Vec::new();
     for episode in newest_first {
@@ -144,15 +166,13 @@ pub fn find_changes(timelines: &[(Summary, Coverage)]) -> Changes {
         }
     }
     latest.sort_by_cached_key(|(episode, _)| {
-        let length = (episode.period().seconds() as f64 / LONG_SECONDS)
-            .min(1.0)
-            .sqrt();
-        let weight = if urgency(episode) == Urgency::Lasting {
-            f64::from(episode.is_pronounced())
-        } else {
-            episode.lead().rise.evidence * length
+        let urgency = urgency(episode, data);
+        let harm = match urgency {
+            _ if episode.timing().is_lasting => episode.harm_per_second(),
+            Urgency::Lasting => JUST_ENDED_WEIGHT * episode.harm_per_second(),
+            _ => episode.total_harm(),
         };
-        (urgency(episode), Reverse(weight.to_bits()))
+        (urgency, !episode.is_certain(), Reverse(harm.to_bits()))
     });
     let mut minor = 0..MINOR_CHANGES;
     latest.retain(|(episode, _)| !episode.is_minor() || minor.next().is_some());
@@ -205,11 +225,7 @@ impl Searched<'_> {
             period.start = deploy.first_seen_at;
         }
         let spans = Operation {
-            kind: if operation.kind == QUEUE_TIME {
-                CONSUMER
-            } else {
-                operation.kind & !OWN_TIME
-            },
+            kind: operation.kind & !(OWN_TIME | QUEUE_TIME),
             ..Operation::clone(operation)
         };
         let sides = sides::choose(episode, period, &self.episodes, self.data);
@@ -221,6 +237,16 @@ impl Searched<'_> {
             None => (track, rise.sides),
         };
         let [baseline, observed] = totals.map(|side| shown.value(rise.signal, side));
+        let [baseline_mean, observed_mean] = totals.map(|side| shown.mean_value(rise.signal, side));
+        // One that goes on is on both sides, and hides nothing.
+        let hidden_harm = |other: &Episode<'_>| {
+            other.harm_per_second()
+                * (sides[0].share_within(other.period()) - sides[1].share_within(other.period()))
+        };
+        let has_harmed_baseline = self
+            .episodes
+            .iter()
+            .any(|other| !other.is_minor() && 2.0 * hidden_harm(other) > episode.harm_per_second());
         let is_noisy = self.episodes.iter().any(|other| other.timing().is_brief);
         let affected = BTreeSet::from_iter(
             episode
@@ -238,17 +264,31 @@ impl Searched<'_> {
                 kind: spans.kind_name().to_owned(),
                 baseline,
                 observed,
+                baseline_mean,
+                observed_mean,
+                silent: episode.lead().is_silence,
                 minor: episode.is_minor(),
                 earlier,
                 deploy,
                 message: String::new(),
-                series: shown.chart(rise.signal),
+                series: shown.chart(rise.signal, Track::value),
+                mean_series: if rise.signal == Signal::Errors {
+                    Vec::new()
+                } else {
+                    shown.chart(rise.signal, Track::mean_value)
+                },
             },
             sides,
+            has_harmed_baseline,
+            has_silence: episode.signs.iter().any(|sign| sign.is_silence),
+            harm_per_second: episode.harm_per_second(),
             real_tails: is_noisy.then(|| affected.clone()),
             affected,
             deploys,
-            filter: format!("{{ {} }}", spans.conditions(false)),
+            filter: match episode.lead().is_silence {
+                true => "{}".to_owned(),
+                false => format!("{{ {} }}", spans.conditions(false)),
+            },
             is_in_sample: self.timelines[0]
                 .0
                 .timeline
@@ -258,8 +298,11 @@ impl Searched<'_> {
             is_clear: true,
             is_brief: timing.is_brief,
             is_faint: episode.is_faint(),
-            is_listed: episode.signs.iter().any(|sign| sign.coverage.is_selected()),
-            urgency: urgency(episode),
+            is_listed: episode
+                .signs
+                .iter()
+                .any(|sign| sign.coverage.is_selected() && !sign.is_silence),
+            urgency: urgency(episode, self.data),
             own_deploys,
         }
     }
@@ -339,10 +382,10 @@ impl Changes {
                     .any(|finding| finding.service == deploy.service)
         };
         let of_affected = || {
-            change
-                .own_deploys
-                .iter()
-                .find(|deploy| change.affected.contains(&*deploy.service))
+            change.own_deploys.iter().find(|deploy| {
+                change.affected.contains(&*deploy.service)
+                    || ranking.callers.contains(&*deploy.service)
+            })
         };
         let of_cause = change.own_deploys.iter().find(has_part);
         change.report.deploy = of_cause.or_else(of_affected).cloned();
@@ -358,13 +401,23 @@ impl Changes {
     /// Returns the list of changes, with a confirmed one first, and adds its times to the message of its ranking.
     pub fn list(mut self, first: usize, ranking: &mut Report) -> Vec<ChangeReport> {
         self.0[..=first].rotate_right(1);
-        let mut all = Vec::from_iter(
+        self.0
+            .iter_mut()
+            .for_each(|change| change.report.write_message());
+        let larger = self.0.iter().filter(|other| {
+            other.is_listed
+                && !other.report.minor
+                && other.harm_per_second > 2.0 * self.0[0].harm_per_second
+        });
+        let largest = larger.max_by(|a, b| a.harm_per_second.total_cmp(&b.harm_per_second));
+        let largest =
+            largest.map(|other| format!(" The most harmful one: {}", other.report.message));
+        let all = Vec::from_iter(
             self.0
                 .into_iter()
                 .filter(|change| change.is_listed)
                 .map(|change| change.report),
         );
-        all.iter_mut().for_each(ChangeReport::write_message);
         ranking.message += &all[0].history();
         let others = all[1..].iter().filter(|other| !other.minor);
         ranking.message += &match (
@@ -377,6 +430,7 @@ impl Changes {
                 count - lasting
             ),
         };
+        ranking.message += &largest.unwrap_or_default();
         all
     }
 }

@@ -31,6 +31,14 @@ pub struct ChangeReport {
     /// Typical seconds, or the error ratio.
     pub baseline: f64,
     pub observed: f64,
+    /// The same as means, which show a slow tail.
+    #[serde(default)]
+    pub baseline_mean: f64,
+    #[serde(default)]
+    pub observed_mean: f64,
+    /// The operation has no spans any more. The error ratio is that of the requests that it should have had.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub silent: bool,
     pub minor: bool,
     /// Its earlier occurrences, ascending.
     pub earlier: Vec<Period>,
@@ -39,6 +47,9 @@ pub struct ChangeReport {
     pub message: String,
     /// The signal over the whole range.
     pub series: Vec<(u64, f64)>,
+    /// The same as means. Empty for errors.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub mean_series: Vec<(u64, f64)>,
 }
 
 fn time(seconds: u64) -> DateTime<Utc> {
@@ -63,11 +74,17 @@ impl ChangeReport {
             service,
             version,
             first_seen_at,
+            rollback,
         }) = &self.deploy
         {
             text += &format!(
-                " Version {version} of {} first appeared at {}.",
+                " Version {version} of {} {} at {}.",
                 service_name(service),
+                if *rollback {
+                    "came back"
+                } else {
+                    "first appeared"
+                },
                 time(*first_seen_at)
             );
         }
@@ -85,9 +102,17 @@ impl ChangeReport {
         let separator = if operation.is_empty() { "" } else { ": " };
         let minor = if self.minor { ", which is minor" } else { "" };
         let [from, to] = [self.baseline, self.observed].map(format);
-        self.message = format!(
-            "The {what} of {service}{separator}{operation} rose from {from} to {to}{minor}.{}",
-            self.history()
-        );
+        let [mean_from, mean_to] = [self.baseline_mean, self.observed_mean].map(format);
+        let tail =
+            match self.observed_mean - self.baseline_mean > 2.0 * (self.observed - self.baseline) {
+                true => format!(", and with a slow tail its mean from {mean_from} to {mean_to}"),
+                false => String::new(),
+            };
+        self.message = match self.silent {
+            true => format!("{service}{separator}{operation} has fallen silent."),
+            false => format!(
+                "The {what} of {service}{separator}{operation} rose from {from} to {to}{tail}{minor}."
+            ),
+        } + &self.history();
     }
 }

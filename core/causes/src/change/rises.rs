@@ -33,7 +33,7 @@ pub(super) struct Rise {
 }
 
 impl Rise {
-    fn new(signal: Signal, stretch: Range<usize>, sides: [Totals; 2]) -> Self {
+    pub fn new(signal: Signal, stretch: Range<usize>, sides: [Totals; 2]) -> Self {
         Self {
             signal,
             stretch,
@@ -259,8 +259,40 @@ impl Track {
                         < 2.0 * self.least_seconds as f64
                             + 10.0 * seconds as f64 / rise.stretch.len() as f64
             }
-            false => since < self.least_seconds.min(seconds / 2) as f64 / 3.0,
+            false => {
+                since < self.least_seconds.min(seconds / 2) as f64 / 3.0
+                    || self.is_still_arriving(rise, now)
+            }
         }
+    }
+
+    /// Returns whether the late spans of a rise have kept ending until `now`. Then the newest traces only look healthy, because
+    /// their late spans have not been exported yet.
+    fn is_still_arriving(&self, rise: &Rise, now: u64) -> bool {
+        let later_half = rise.stretch.start.midpoint(rise.stretch.end)..rise.stretch.end;
+        let delay = u64::from(self.longest[later_half].iter().copied().max().unwrap_or(0));
+        let late = (rise.stretch.start..self.len()).filter(|at| {
+            2 * u64::from(self.longest[*at]) > delay
+                && self.seconds[*at] <= self.seconds[rise.stretch.end - 1] + delay
+        });
+        let gap = self.duration(rise.stretch.clone()) / late.clone().count().max(1) as u64;
+        let last_end = late
+            .map(|at| self.seconds[at] + self.width + u64::from(self.longest[at]))
+            .max();
+        last_end.is_some_and(|end| end + delay.min(5 * gap + self.least_seconds / 3) >= now)
+    }
+
+    /// Returns what a rise adds to an error ratio, or to mean seconds. One pause within it does not count.
+    pub fn added(&self, rise: &Rise) -> f64 {
+        let [before, after] = rise.sides.map(|side| self.mean_value(rise.signal, side));
+        let parts = self.parts(rise.stretch.clone(), rise.stretch.len().min(3));
+        let mut means =
+            Vec::from_iter(parts.map(|part| self.mean_value(rise.signal, self.of(part))));
+        means.cold_sort_by(f64::total_cmp);
+        let typical = rise.sides.map(|side| self.value(rise.signal, side));
+        (after.min(means[means.len() / 2]) - before)
+            .max(typical[1] - typical[0])
+            .max(0.0)
     }
 
     /// Returns whether most of a stretch shows the rise.

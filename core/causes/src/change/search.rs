@@ -8,7 +8,9 @@ use super::rises::Rise;
 use super::track::Track;
 use super::{Coverage, Period, Signal};
 use crate::database::ServicesWithRequests;
+use crate::harm::{FAILED_REQUEST, HANDLED_ERROR, QUEUE_WEIGHT, Severity, missing_answer};
 use crate::limits::MIN_TRACES;
+use crate::report::SECOND;
 use crate::statistics::p_value;
 use crate::summary::{CLIENT, CONSUMER, Operation, Summary};
 use crate::timeline::{Cells, OWN_TIME, QUEUE_TIME, Series, Timeline, traces_of};
@@ -34,6 +36,10 @@ pub(super) struct Sign<'t> {
     pub period: Period,
     /// It is a whole duration, which includes that of calls.
     pub has_calls: bool,
+    /// Its errors stand for requests that its operation has not answered.
+    pub is_silence: bool,
+    /// See [`Track::added`].
+    pub added: f64,
     pub is_lasting: bool,
     pub is_brief: bool,
     pub likelihood: f64,
@@ -42,7 +48,7 @@ pub(super) struct Sign<'t> {
 }
 
 impl<'t> Sign<'t> {
-    fn new(
+    pub fn new(
         operation: &'t Operation,
         coverage: Coverage,
         track: Rc<Track>,
@@ -69,6 +75,8 @@ impl<'t> Sign<'t> {
                 },
             },
             is_lasting,
+            is_silence: false,
+            added: track.added(&rise),
             is_brief: track.is_brief(&rise, data.end),
             likelihood,
             uncertainty: track.width
@@ -85,6 +93,41 @@ impl<'t> Sign<'t> {
     /// Returns whether its operation has no traces after it, as if they are stuck in a queue.
     pub fn is_last(&self) -> bool {
         self.rise.stretch.end == self.track.len()
+    }
+
+    /// Returns its harm to one request that has the operation.
+    pub fn harm_per_request(&self) -> f64 {
+        let [before, after] = self.rise.sides.map(|side| self.track.failed_requests(side));
+        let harm = match self.rise.signal {
+            _ if self.is_silence => missing_answer(self.operation),
+            Signal::Errors => {
+                HANDLED_ERROR * self.added + FAILED_REQUEST * (after - before).max(0.0)
+            }
+            Signal::Latency => self.added * SECOND,
+            Signal::QueueTime => QUEUE_WEIGHT * self.added * SECOND,
+        };
+        harm.min(FAILED_REQUEST)
+    }
+
+    /// Returns its harm to all requests of one second.
+    pub fn harm_per_second(&self) -> f64 {
+        let stretch = self.rise.stretch.clone();
+        self.harm_per_request() * self.track.of(stretch.clone()).weight
+            / self.coverage.rate()
+            / self.track.duration(stretch) as f64
+    }
+
+    pub fn severity(&self) -> Severity {
+        let usual = match &self.durations {
+            Some(whole) => whole.value(Signal::Latency, whole.all()),
+            None => self.track.value(self.rise.signal, self.rise.sides[0]),
+        };
+        match self.rise.signal {
+            Signal::Errors => Severity::of_errors(self.added),
+            Signal::Latency | Signal::QueueTime => {
+                Severity::of_time(self.harm_per_request(), self.added / usual)
+            }
+        }
     }
 
     /// A slowdown is largest where it begins. A call grows about as much as the span that answers it.
@@ -178,7 +221,7 @@ pub(super) fn clear_signs(timelines: &[(Summary, Coverage)], data: Period) -> Ve
         for series in all.chunk_by(|a, b| a.0.0 == b.0.0) {
             let operation = &series[0].0.0;
             match coverage {
-                Coverage::Queues { .. } if operation.kind != QUEUE_TIME => continue,
+                Coverage::Queues { .. } if operation.kind & QUEUE_TIME == 0 => continue,
                 Coverage::Spans {
                     has_other_traces: true,
                 } if !selected.contains(operation) => continue,
@@ -209,6 +252,11 @@ pub(super) fn clear_signs(timelines: &[(Summary, Coverage)], data: Period) -> Ve
         p_value(sign.rise.evidence) * tests < FALSE_ALARMS
             && !(sign.is_brief && matches!(sign.coverage, Coverage::Spans { .. }))
     });
+    signs.extend(super::silence::signs(
+        &timelines[0].0.timeline,
+        timelines[0].1,
+        data,
+    ));
     signs
 }
 
@@ -219,11 +267,22 @@ pub(super) fn likeliest_sign(
     data: Period,
 ) -> Option<(Sign<'_>, bool)> {
     let mut series = compared_series(timeline);
+    let queues = Vec::from_iter(
+        series
+            .iter()
+            .copied()
+            .filter(|(series, _)| series.0.kind & QUEUE_TIME != 0),
+    );
     series.retain(|(series, _)| series.0.kind <= CONSUMER);
     let mut best: Option<(Sign<'_>, bool)> = None;
     for series in series
         .chunk_by(|a, b| a.0.0 == b.0.0)
         .chain(series.chunk_by(|a, b| a.0.0.service == b.0.0.service))
+        .chain(
+            queues
+                .chunk_by(|a, b| a.0.0.service == b.0.0.service)
+                .filter(|queues| queues[0].0.0 != queues[queues.len() - 1].0.0),
+        )
     {
         let (operation, track) = (&series[0].0.0, track_of(series, timeline, data));
         for &signal in track.signals(operation.kind) {

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use vivace_sort::ColdSort;
+
 use super::episodes::{Episode, shared_borders};
 use super::search::least_seconds;
 use crate::limits::MIN_TRACES;
@@ -55,6 +57,15 @@ impl Side {
         }
     }
 
+    /// Returns the share of its time that lies within a period.
+    pub(super) fn share_within(&self, other: Period) -> f64 {
+        self.periods
+            .iter()
+            .map(|own| own.overlap(other))
+            .sum::<u64>() as f64
+            / self.seconds().max(1) as f64
+    }
+
     /// Returns the times between its periods.
     pub fn excluded(&self) -> impl Iterator<Item = Period> {
         self.periods.array_windows().map(|[first, second]| Period {
@@ -99,6 +110,13 @@ pub(super) fn choose(
     let lead = episode.lead();
     let (track, stretch) = (&lead.track, &lead.rise.stretch);
     let wanted = WANTED_TRACES.max(lead.rise.sides[1].traces * WANTED_LIKELIHOOD / lead.likelihood);
+    // If too little time remains to leave out all, the most harmful go first.
+    let mut others = Vec::from_iter(
+        all.iter()
+            .filter(|other| !std::ptr::eq(*other, episode))
+            .map(|other| (other.total_harm(), other)),
+    );
+    others.cold_sort_by(|a, b| b.0.total_cmp(&a.0));
     let baseline = Period {
         start: data.start,
         end: period.start,
@@ -121,7 +139,7 @@ pub(super) fn choose(
             },
             least_seconds(data).max((needed / per_second) as u64),
         );
-        for other in all.iter().filter(|other| !std::ptr::eq(*other, episode)) {
+        for (_, other) in &others {
             let (times, margin) = (
                 other.period(),
                 other.timing().uncertainty.min(least_seconds(data)),

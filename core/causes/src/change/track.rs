@@ -19,11 +19,14 @@ pub(super) const LEAST_TRACES: f64 = 5.0;
 #[derive(Clone, Copy, Default)]
 pub(super) struct Totals {
     pub traces: f64,
-    weight: f64,
+    pub weight: f64,
     weight_squares: f64,
     logs: f64,
     log_squares: f64,
     failed: f64,
+    failed_requests: f64,
+    /// Relative like the logarithms.
+    seconds: f64,
 }
 
 impl Totals {
@@ -35,6 +38,8 @@ impl Totals {
             logs: self.logs + sign * other.logs,
             log_squares: self.log_squares + sign * other.log_squares,
             failed: self.failed + sign * other.failed,
+            failed_requests: self.failed_requests + sign * other.failed_requests,
+            seconds: self.seconds + sign * other.seconds,
         }
     }
 
@@ -85,6 +90,10 @@ pub(super) struct Track {
     pub least_seconds: u64,
     /// The mean of all logarithms, before they were made relative.
     offset: f64,
+    /// The same for the seconds themselves. 0 in the dialects of earlier releases.
+    mean_seconds: f64,
+    /// The seconds of the longest observation in each interval.
+    pub longest: Vec<u32>,
 }
 
 impl Track {
@@ -99,6 +108,7 @@ impl Track {
         for stratum in strata {
             let mean =
                 sum(stratum, |one| one.logs) / sum(stratum, |one| one.weight).max(1.0) / LOG_UNIT;
+            let usual = mean_seconds(stratum);
             cells.extend(stratum.iter().copied().flatten().map(|(interval, one)| {
                 let (weight, logs) = (one.weight as f64 / UNIT, one.logs as f64 / UNIT / LOG_UNIT);
                 let squares = one.log_squares as f64 / UNIT / (LOG_UNIT * LOG_UNIT);
@@ -109,17 +119,21 @@ impl Track {
                     logs: logs - mean * weight,
                     log_squares: squares - 2.0 * mean * logs + mean * mean * weight,
                     failed: one.failed as f64 / UNIT,
+                    failed_requests: f64::from(one.harm.failed_requests) / UNIT,
+                    seconds: one.harm.micros as f64 / UNIT / 1e6 - usual * weight,
                 };
-                (interval << shift, totals)
+                (interval << shift, totals, one.harm.longest_millis / 1000)
             }));
         }
-        cells.sort_by_key(|(second, _)| *second);
+        cells.sort_by_key(|(second, ..)| *second);
+        let (mean_seconds, mut longest) = (mean_seconds(&all), Vec::new());
         let (mut seconds, mut all) = (Vec::new(), Totals::default());
         let mut sums = vec![all];
         for same in cells.chunk_by(|a, b| a.0 == b.0) {
-            all = same.iter().fold(all, |all, (_, totals)| all + *totals);
+            all = same.iter().fold(all, |all, (_, totals, _)| all + *totals);
             seconds.push(same[0].0);
             sums.push(all);
+            longest.extend(same.iter().map(|cell| cell.2).max());
         }
         Self {
             seconds,
@@ -127,6 +141,8 @@ impl Track {
             width: 1 << shift,
             least_seconds,
             offset,
+            mean_seconds,
+            longest,
         }
     }
 
@@ -175,14 +191,37 @@ impl Track {
         }
     }
 
+    /// Returns the error ratio, or mean seconds, which unlike typical ones show a slow tail.
+    pub fn mean_value(&self, signal: Signal, totals: Totals) -> f64 {
+        match signal {
+            Signal::Errors => totals.error_rate(),
+            Signal::Latency | Signal::QueueTime => {
+                (self.mean_seconds + totals.seconds / totals.weight).max(self.value(signal, totals))
+            }
+        }
+    }
+
+    /// Returns the share of some traces in which an error begins here and fails a request.
+    pub fn failed_requests(&self, totals: Totals) -> f64 {
+        if self.mean_seconds > 0.0 {
+            totals.failed_requests / totals.weight
+        } else {
+            totals.error_rate()
+        }
+    }
+
     /// Divides a stretch into so many parts, which it must have.
     pub fn parts(&self, stretch: Range<usize>, count: usize) -> impl Iterator<Item = Range<usize>> {
         let border = move |number: usize| stretch.start + number * stretch.len() / count;
         (0..count).map(move |number| border(number)..border(number + 1))
     }
 
-    /// Returns Unix seconds with their [`Track::value`].
-    pub fn chart(&self, signal: Signal) -> Vec<(u64, f64)> {
+    /// Returns Unix seconds with their [`Track::value`] or [`Track::mean_value`].
+    pub fn chart(
+        &self,
+        signal: Signal,
+        value: fn(&Self, Signal, Totals) -> f64,
+    ) -> Vec<(u64, f64)> {
         let traces_per_point = if signal == Signal::Errors { 25.0 } else { 2.0 };
         let count = ((self.all().traces / traces_per_point) as usize)
             .clamp(10, CHART_POINTS)
@@ -190,7 +229,7 @@ impl Track {
         let point = |part: Range<usize>| {
             (
                 self.seconds[part.start] + self.duration(part.clone()) / 2,
-                (self.value(signal, self.of(part)) * 1e6).round() / 1e6,
+                (value(self, signal, self.of(part)) * 1e6).round() / 1e6,
             )
         };
         self.parts(0..self.len(), count).map(point).collect()
@@ -280,7 +319,7 @@ impl Track {
     /// Returns those that it has, as a track of this span kind.
     pub fn signals(&self, kind: u8) -> &'static [Signal] {
         match kind {
-            QUEUE_TIME => &[Signal::QueueTime],
+            _ if kind & QUEUE_TIME != 0 => &[Signal::QueueTime],
             _ if self.all().failed > 0.0 && kind & OWN_TIME == 0 => {
                 &[Signal::Latency, Signal::Errors]
             }
@@ -295,6 +334,10 @@ impl Track {
             .min(self.all().traces / 10.0);
         8.0 * (shortest - 1.0).max(0.0)
     }
+}
+
+fn mean_seconds(cells: &[&Cells]) -> f64 {
+    sum(cells, |one| one.harm.micros) / sum(cells, |one| one.weight).max(1.0) / 1e6
 }
 
 fn sum(cells: &[&Cells], of: fn(&Moments) -> u64) -> f64 {

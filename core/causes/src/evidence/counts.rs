@@ -113,11 +113,7 @@ fn calls<'s>(
     };
     let per_request = compared.per_request(1, added.max(0.0));
     Some(Evidence {
-        kind: FindingType::CallCount,
-        operation: &link.child,
-        group: None,
         parent: Some(parent),
-        peer: "",
         blamed: match is_replacement {
             true => &link.child.service,
             false => &parent.service,
@@ -128,14 +124,10 @@ fn calls<'s>(
         impact: per_request,
         own_requests: [added.max(0.0), request_time].map(|sum| sum / requests),
         calls: counts[1],
-        is_tail: false,
-        is_new: false,
-        certainty: 1.0,
-        usual_limit: None,
         examples,
         z,
         cautious_z,
         is_relevant: added > LEAST_ADDED_SHARE * request_time,
-        excess: 0.0,
+        ..Evidence::new(FindingType::CallCount, &link.child)
     })
 }

@@ -1,25 +1,23 @@
 //! Tests each group for more time, each operation for more errors, and each parent for more calls.
 
 mod counts;
+mod errors;
 mod new_calls;
+mod remainder;
+pub(crate) mod silence;
 
-use std::collections::BTreeMap;
-
-use crate::report::FindingType;
+use crate::report::{FindingDetail, FindingType};
 use crate::statistics::{
-    DRIFT, Events, LEAST_ADDED_ERRORS, LEAST_SHIFT, Sample, USUAL_VARIANCE, difference_of_logs,
-    p_value,
+    DRIFT, Events, LEAST_SHIFT, Sample, USUAL_VARIANCE, difference_of_logs, p_value,
 };
-use crate::strata::{Compared, Row};
-use crate::summary::{CLIENT, Group, Operation, Role};
-use crate::sums::{
-    BUCKETS, Examples, Histogram, LOG_UNIT, MILLISECOND, Sum, Timing, Weights, ratio,
-};
+use crate::strata::{Compared, Row, rows_with};
+use crate::summary::{Group, Operation, Role};
+use crate::sums::{BUCKETS, Examples, Histogram, LOG_UNIT, MILLISECOND, Sum, Timing, ratio};
 
 /// The probability of reporting a change where there is none, over all tests.
 const FALSE_ALARMS: f64 = 0.025;
 /// Once something has changed, evidence of this strength is reported.
-const NOTABLE_Z: f64 = 2.5;
+pub(crate) const NOTABLE_Z: f64 = 2.5;
 const LEAST_CERTAINTY: f64 = 0.25;
 /// Of the duration of the requests that have the operation.
 const LEAST_ADDED_SHARE: f64 = 0.02;
@@ -35,6 +33,7 @@ const OFF_PATH: f64 = 0.1;
 /// The outcome of one test.
 pub(crate) struct Evidence<'s> {
     pub kind: FindingType,
+    pub detail: Option<FindingDetail>,
     pub operation: &'s Operation,
     /// None for calls.
     pub group: Option<&'s Group>,
@@ -46,12 +45,18 @@ pub(crate) struct Evidence<'s> {
     pub blamed: &'s str,
     /// A lower bound of the logarithm of the factor by which it has grown; at least 0.
     pub shift: f64,
+    /// For times: the difference of the mean logarithms, which may be negative.
+    pub mean_shift: Option<f64>,
+    /// A busy host, a pause or a burst could explain it.
+    pub is_noise: bool,
     /// Nanoseconds of a span, calls of a request, or the share of errors.
     pub values: [f64; 2],
     /// Nanoseconds or errors for each request.
     pub added: f64,
-    /// `added`, reduced if requests do not wait for it.
+    /// Its harm to the average request, in nanoseconds.
     pub impact: f64,
+    /// The share of `added` that requests or messages have gained. A call that runs beside a longer one delays nothing.
+    pub felt: f64,
     /// The nanoseconds that it adds to a request that has the operation, and those of such a request in the baseline. 0 for errors.
     pub own_requests: [f64; 2],
     /// The weight of the observed spans.
@@ -74,7 +79,57 @@ pub(crate) struct Evidence<'s> {
     excess: f64,
 }
 
-impl Evidence<'_> {
+impl<'s> Evidence<'s> {
+    /// Returns evidence of no change in the service of an operation.
+    fn new(kind: FindingType, operation: &'s Operation) -> Self {
+        Self {
+            kind,
+            detail: None,
+            operation,
+            group: None,
+            parent: None,
+            peer: "",
+            blamed: &operation.service,
+            shift: 0.0,
+            mean_shift: None,
+            is_noise: false,
+            values: [0.0; 2],
+            added: 0.0,
+            impact: 0.0,
+            felt: 1.0,
+            own_requests: [0.0; 2],
+            calls: 0.0,
+            is_tail: false,
+            is_new: false,
+            examples: Examples::default(),
+            usual_limit: None,
+            z: 0.0,
+            cautious_z: 0.0,
+            certainty: 1.0,
+            is_relevant: false,
+            excess: 0.0,
+        }
+    }
+
+    /// The same for the time of a group, against whoever that counts.
+    fn of_time(group: &'s Group) -> Self {
+        let (kind, blamed) = match group.role {
+            Role::Own | Role::Pool | Role::Request | Role::Backoff => {
+                (FindingType::SelfTime, &group.operation.service)
+            }
+            Role::External => (FindingType::SelfTime, &group.peer),
+            Role::Call | Role::Outlasted => (FindingType::CallGap, &group.peer),
+            Role::Queue | Role::RoundWait => (FindingType::QueueTime, &group.peer),
+        };
+        Self {
+            detail: (group.role == Role::Pool).then_some(FindingDetail::ConnectionPool),
+            group: Some(group),
+            peer: group.called(),
+            blamed,
+            ..Self::new(kind, &group.operation)
+        }
+    }
+
     /// Whether its group has this mark.
     pub fn is(&self, mark: &str) -> bool {
         self.group.is_some_and(|group| group.is(mark))
@@ -108,19 +163,42 @@ pub(crate) fn has_changed(all: &mut [Evidence<'_>], comparisons: f64) -> bool {
     has_changed
 }
 
-pub(crate) fn gather<'s>(compared: &Compared<'s>) -> Vec<Evidence<'s>> {
+/// Returns the tests of the durations of requests, which say what is to be explained, and the tests that can become findings.
+pub(crate) fn gather<'s>(compared: &Compared<'s>) -> [Vec<Evidence<'s>>; 2] {
     let prior = prior_variance(compared);
-    let groups = compared.timings.chunk_by(|a, b| a.key == b.key);
-    let mut all: Vec<_> = groups
-        .filter_map(|rows| time(compared, rows, prior))
-        .collect();
+    let [requests, mut all] = [&compared.durations, &compared.timings].map(|rows| {
+        Vec::from_iter(
+            rows.chunk_by(|a, b| a.key == b.key)
+                .filter_map(|rows| time(compared, rows, prior)),
+        )
+    });
+    note_what_is_felt(compared, &requests, &mut all);
     all.extend(new_calls::gather(compared, prior));
-    let operations = compared
-        .timings
-        .chunk_by(|a, b| a.key.operation == b.key.operation);
-    all.extend(operations.filter_map(|rows| errors(compared, rows)));
+    all.extend(errors::gather(compared));
     all.extend(counts::gather(compared));
-    all
+    all.extend(remainder::gather(compared, &requests, &all));
+    [requests, all]
+}
+
+/// Time off the critical path is harm as far as the requests and messages of its traces have gained it.
+fn note_what_is_felt(compared: &Compared<'_>, requests: &[Evidence<'_>], all: &mut [Evidence<'_>]) {
+    let mut gained = vec![0.0; compared.strata.len()];
+    for (request, group) in requests.iter().filter_map(|one| Some((one, one.group?))) {
+        rows_with(&compared.durations, group)
+            .iter()
+            .for_each(|row| gained[row.stratum] += request.added);
+    }
+    for one in all
+        .iter_mut()
+        .filter(|one| !requests.is_empty() && one.is_notable())
+    {
+        let gained: f64 = one
+            .added_by_stratum(compared)
+            .keys()
+            .map(|stratum| gained[*stratum])
+            .sum();
+        one.felt = (gained.max(one.impact) / one.added).min(1.0);
+    }
 }
 
 fn logs(timing: &Timing, size: f64) -> Sample {
@@ -268,28 +346,14 @@ fn time<'s>(
         on_path(&all)
     };
     Some(Evidence {
-        kind: match group.role {
-            Role::Call | Role::Outlasted => FindingType::CallGap,
-            Role::Own | Role::External => FindingType::SelfTime,
-            Role::Queue => FindingType::QueueTime,
-        },
-        operation: &group.operation,
-        group: Some(group),
-        parent: None,
-        peer: group.called(),
-        blamed: match group.role {
-            Role::Own => &group.operation.service,
-            Role::Call | Role::External | Role::Outlasted | Role::Queue => &group.peer,
-        },
         shift: shift * own,
+        mean_shift: Some(difference.value),
         values,
         added: compared.per_request(1, added),
         impact: compared.per_request(1, added * awaited * own),
         own_requests: [added, request_time].map(|sum| sum / all.weights.sum as f64),
         calls,
         is_tail,
-        is_new: false,
-        certainty: 1.0,
         examples: all.slowest,
         usual_limit: Some(before.usual_limit()),
         z,
@@ -297,122 +361,6 @@ fn time<'s>(
         is_relevant: added > LEAST_ADDED_SHARE * request_time
             && (!is_queue || added >= LEAST_ADDED_WAIT * calls),
         excess: if is_queue { 0.0 } else { excess },
-    })
-}
-
-/// The weights of some traces on each side, and how much of them has failed.
-#[derive(Default)]
-struct Failures {
-    weights: [Weights; 2],
-    failed: [u128; 2],
-    failed_squares: [u128; 2],
-}
-
-impl Failures {
-    fn add(&mut self, row: &Row<'_, Group, Timing>) {
-        for (side, timing) in row.sides.iter().enumerate() {
-            if let Some(timing) = timing {
-                self.weights[side].add(&timing.weights);
-                self.failed[side].add(&timing.failed);
-                self.failed_squares[side].add(&timing.failed_squares);
-            }
-        }
-    }
-
-    fn share(&self, side: usize) -> f64 {
-        ratio(self.failed[side], self.weights[side].sum)
-    }
-
-    /// A sampler that keeps all failed traces tells their share better than `size` says. That counts only for the observed side,
-    /// where failures that a sample has missed cannot raise a false alarm.
-    fn observed_size(&self, size: f64) -> f64 {
-        let (weight, share) = (self.weights[1].sum as f64, self.share(1));
-        let of_failed = ratio(self.failed_squares[1], self.failed[1]);
-        match of_failed >= 1.0 {
-            true => size.max(weight / ((1.0 - share).max(0.0) * of_failed + share * weight / size)),
-            false => size,
-        }
-    }
-}
-
-/// By operation, not by group: a call that nobody answers has lost its peer.
-fn errors<'s>(compared: &Compared<'s>, rows: &[Row<'s, Group, Timing>]) -> Option<Evidence<'s>> {
-    let rows = rows.iter().filter(|row| !row.key.is_second_observation());
-    let mut all = Failures::default();
-    rows.clone().for_each(|row| all.add(row));
-    if all.failed == [0; 2] {
-        return None;
-    }
-    let mut strata: BTreeMap<usize, Failures> = BTreeMap::new();
-    let mut groups: BTreeMap<&'s Group, (Failures, Examples)> = BTreeMap::new();
-    for row in rows {
-        strata.entry(row.stratum).or_default().add(row);
-        let (failures, examples) = groups.entry(row.key).or_default();
-        failures.add(row);
-        if let Some(observed) = row.sides[1] {
-            examples.add(&observed.failures);
-        }
-    }
-    let (mut events, mut failed, mut calls) = (Events::default(), [0.0_f64; 2], 0.0_f64);
-    for stratum in strata.values() {
-        if let Some(sizes) = compared.sizes(stratum.weights.each_ref()) {
-            let (shares, weight) = (
-                [stratum.share(0), stratum.share(1)],
-                stratum.weights[1].sum as f64,
-            );
-            events.add([sizes[0], stratum.observed_size(sizes[1])], shares);
-            failed = [0, 1].map(|side| failed[side] + shares[side] * weight);
-            calls += weight;
-        }
-    }
-    let values = failed.map(|failed| failed / calls.max(1.0));
-    let (z, rise) = (events.z(), (values[1] - values[0]).max(0.0));
-    let shift = (rise / (values[0] + 0.01)).ln_1p() * (1.0 - 2.0 / z.max(2.0));
-    let z = if shift >= LEAST_SHIFT { z } else { 0.0 };
-
-    let added = |own: &Failures| own.failed[1] as f64 - own.weights[1].sum as f64 * own.share(0);
-    let worst = groups
-        .iter()
-        .max_by(|a, b| added(&a.1.0).total_cmp(&added(&b.1.0)));
-    let (&group, (failures, examples)) = worst?;
-    // How much more of the operation's traffic a group has.
-    let gain = |own: &Failures| {
-        let share = |side: usize| ratio(own.weights[side].sum, all.weights[side].sum);
-        share(1) - share(0)
-    };
-    let is_unanswered =
-        group.role != Role::Call && group.operation.kind == CLIENT && gain(failures) >= rise / 2.0;
-    let answered = groups.iter().filter(|(group, _)| group.role == Role::Call);
-    let silent = answered
-        .map(|(&group, (failures, _))| (group, -gain(failures)))
-        .max_by(|a, b| a.1.total_cmp(&b.1))
-        .filter(|(_, loss)| is_unanswered && *loss >= rise / 2.0);
-    let peer: &'s str = silent.map_or(group, |(group, _)| group).called();
-    let added = compared.per_request(1, rise * calls);
-    Some(Evidence {
-        kind: FindingType::Errors,
-        operation: &group.operation,
-        group: Some(group),
-        parent: None,
-        peer,
-        blamed: match silent.is_some() || group.role == Role::External {
-            true => peer,
-            false => &group.operation.service,
-        },
-        shift,
-        values,
-        added,
-        impact: added,
-        own_requests: [0.0; 2],
-        calls,
-        is_tail: false,
-        is_new: false,
-        certainty: 1.0,
-        examples: examples.clone(),
-        usual_limit: None,
-        z,
-        cautious_z: z,
-        is_relevant: rise >= LEAST_ADDED_ERRORS,
-        excess: 0.0,
+        ..Evidence::of_time(group)
     })
 }

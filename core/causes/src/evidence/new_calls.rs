@@ -3,7 +3,6 @@
 //! The gaps of all calls are the same kind of time, so such a call is compared with the baseline's other calls.
 
 use super::{Evidence, LEAST_ADDED_SHARE, LEAST_SHIFT, USUAL_VARIANCE, logs, on_path, typical};
-use crate::report::FindingType;
 use crate::statistics::{Sample, difference_from_others};
 use crate::strata::{Compared, Row};
 use crate::summary::{Group, Role};
@@ -62,22 +61,13 @@ fn gap<'s>(
     let values = [typical(others.mean), all.totals.time as f64 / calls];
     let added = ((values[1] - values[0]) * calls).max(0.0);
     Some(Evidence {
-        kind: FindingType::CallGap,
-        operation: &group.operation,
-        group: Some(group),
-        parent: None,
-        peer: &group.peer,
-        blamed: &group.peer,
         shift,
         values,
         added: compared.per_request(1, added),
         impact: compared.per_request(1, added * on_path(&all)),
         own_requests: [added, request_time].map(|sum| sum / all.weights.sum as f64),
         calls,
-        is_tail: false,
         is_new: true,
-        certainty: 1.0,
-        usual_limit: None,
         examples: all.slowest,
         z: if shift >= LEAST_SHIFT {
             difference.z
@@ -87,6 +77,6 @@ fn gap<'s>(
         // It does not show that something has changed: a distant peer may always have been called, but rarely.
         cautious_z: 0.0,
         is_relevant: added > LEAST_ADDED_SHARE * request_time,
-        excess: 0.0,
+        ..Evidence::of_time(group)
     })
 }

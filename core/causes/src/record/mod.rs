@@ -1,105 +1,34 @@
 //! Turns whole traces into a summary.
 
+mod names;
 mod rows;
+mod span;
 mod timeline;
+mod waits;
 
 use std::cmp::Reverse;
-use std::hash::Hash;
 use std::sync::Arc;
 
 use foldhash::HashMap;
 use vivace_model::TraceId;
 
 use self::rows::Rows;
+pub use self::span::{INSTANCE_ATTRIBUTE, Name, PLACE_ATTRIBUTES, Parent, Place, Span};
 use self::timeline::OpenTimeline;
+use self::waits::{QueueWait, SpanPurpose};
 use crate::attributes::Profiles;
 use crate::beside::Beside;
 use crate::children::{Children, Node};
 use crate::database::{mark_duplicate_queries, root_operation};
-use crate::limits::{NAME_BYTES, OPEN_ROWS, TRACE_SPANS, WEIGHT};
+use crate::limits::{OPEN_ROWS, TRACE_SPANS, WEIGHT};
 use crate::sample::sample_order;
 use crate::summary::{
-    CLIENT, CONSUMER, FOREGROUND, Group, Link, Operation, PRODUCER, Role, SERVER, Shape, Site,
-    Stratum, Summary, THROTTLED,
+    CLIENT, CONSUMER, FOREGROUND, Group, Link, Operation, PRODUCER, Role, Shape, Site, Stratum,
+    Summary, SummaryDialect, THROTTLED,
 };
 use crate::sums::{
     Calls, LOG_UNIT, MILLISECOND, Outcomes, Requests, Sum, Timing, Totals, UNIT, product,
 };
-
-/// The resource attributes that findings are broken down by, coarsest first.
-pub const PLACE_ATTRIBUTES: [&str; 3] =
-    ["service.version", "cloud.availability_zone", "k8s.pod.name"];
-
-/// A text of one recorder. The default is the empty one.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Name(u32);
-
-/// The values of [`PLACE_ATTRIBUTES`].
-pub type Place = [Name; 3];
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Parent {
-    #[default]
-    Root,
-    /// The span is an orphan.
-    Missing,
-    /// A position among the spans of the trace.
-    At(u32),
-}
-
-/// Times are in nanoseconds.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Span {
-    pub id: u64,
-    pub parent: Parent,
-    pub start: u64,
-    pub duration: u64,
-    pub self_time: u64,
-    pub critical_time: u64,
-    pub service: Name,
-    /// `*` stands for any text, such as an ID.
-    pub name: Name,
-    /// OTLP's number.
-    pub kind: u8,
-    pub is_error: bool,
-    /// Its status code says that a request was rejected for overload.
-    pub is_throttled: bool,
-    /// It only writes the response of its parent, and fails because that has.
-    pub writes_response: bool,
-    /// What its attributes say that it calls. Used only if no span answers it.
-    pub peer: Name,
-    /// For a call of a database: its system, such as `redis`, and the instrumentation scope that has reported the call.
-    pub database: Name,
-    pub scope: Name,
-    pub place: Place,
-    /// How many spans it stands for. With 0 it only shapes the tree.
-    pub weight: f64,
-}
-
-impl Span {
-    #[inline]
-    pub(crate) fn end(&self) -> u64 {
-        self.start.saturating_add(self.duration)
-    }
-
-    /// Returns the producer of a consumer among the spans of its trace, and how long the message has waited.
-    #[inline]
-    fn queued_by<'s>(&self, spans: &'s [Self]) -> Option<(&'s Self, u64)> {
-        let (CONSUMER, Parent::At(above)) = (self.kind, self.parent) else {
-            return None;
-        };
-        let producer = spans
-            .get(above as usize)
-            .filter(|parent| parent.kind == PRODUCER)?;
-        Some((producer, self.start.saturating_sub(producer.end())))
-    }
-
-    /// By convention, a server does not mark its 429 as an error.
-    #[inline]
-    pub(crate) fn has_failed(&self) -> bool {
-        self.is_error || self.is_throttled && self.kind == SERVER
-    }
-}
 
 /// The number of an operation, what its time means, and its peer.
 type GroupKey = (u32, Role, Name);
@@ -119,12 +48,15 @@ struct Open {
 /// Adds traces to a summary. It allocates only for names and rows that are new.
 #[derive(Default)]
 pub struct Recorder {
-    /// Records as release 0.3 does, so that the summaries of both merge: without queues and details, and with errors by span.
-    pub is_compatible: bool,
+    pub dialect: SummaryDialect,
     summary: Summary,
     /// `Name(n)` is at n - 1.
     names: Vec<Arc<str>>,
     numbers: HashMap<Arc<str>, Name>,
+    /// What each of `names` would mean as the name of a span.
+    purposes: Vec<SpanPurpose>,
+    /// The names of hosts with a port.
+    addresses: HashMap<(Name, u16), Name>,
     name_bytes: usize,
     operations: Rows<(Name, Name, u8), ()>,
     /// By the root's operation. The number of a row is the stratum in the keys below.
@@ -136,6 +68,8 @@ pub struct Recorder {
     nodes: Vec<Node>,
     children: Children,
     beside: Beside,
+    /// A buffer for the spans of a trace that has polls.
+    without_polls: Vec<Span>,
     database_calls: Vec<(u32, usize)>,
     /// Rows that the current trace has spans in.
     open_timings: Vec<u32>,
@@ -149,44 +83,6 @@ fn weight_of(span: &Span) -> u64 {
 }
 
 impl Recorder {
-    /// It is valid until [`Recorder::release_names`].
-    pub fn name(&mut self, text: &str) -> Name {
-        let cut;
-        let text = match text.len() {
-            0 => return Name::default(),
-            1..=NAME_BYTES => text,
-            _ => {
-                cut = format!("{}*", &text[..text.floor_char_boundary(NAME_BYTES)]);
-                &cut
-            }
-        };
-        if let Some(name) = self.numbers.get(text) {
-            return *name;
-        }
-        let text: Arc<str> = text.into();
-        self.name_bytes += text.len() + 4 * size_of::<Arc<str>>();
-        self.names.push(Arc::clone(&text));
-        let name = Name(self.names.len() as u32);
-        self.numbers.insert(text, name);
-        name
-    }
-
-    pub fn text(&self, name: Name) -> &str {
-        self.names
-            .get((name.0 as usize).wrapping_sub(1))
-            .map_or("", |text| text)
-    }
-
-    /// Says that no [`Name`] is in use any more. Call it between batches: it bounds the memory of names.
-    pub fn release_names(&mut self) {
-        if self.names.len() > OPEN_ROWS {
-            self.flush();
-            self.names.clear();
-            self.numbers.clear();
-            self.name_bytes = 0;
-        }
-    }
-
     /// Counts a trace that is selected, but not recorded.
     pub fn leave_out(&mut self) {
         self.summary.left_out.add(&1);
@@ -194,7 +90,7 @@ impl Recorder {
 
     /// Counts an ID for [`TraceSample::new`](crate::TraceSample::new).
     pub fn note_id(&mut self, trace: TraceId) {
-        if !self.is_compatible {
+        if self.dialect != SummaryDialect::Release03 {
             self.summary.details.count_ids(trace.0[0], 1);
         }
     }
@@ -215,6 +111,10 @@ impl Recorder {
         if spans.len() > TRACE_SPANS {
             return self.leave_out();
         }
+        self.without_idle_time(spans, |recorder, spans| recorder.add_spans(trace, spans));
+    }
+
+    fn add_spans(&mut self, trace: TraceId, spans: &[Span]) {
         // Orphans compete only if there is no root.
         let order = |span: &Span| {
             let has_parent = matches!(span.parent, Parent::At(_));
@@ -241,8 +141,9 @@ impl Recorder {
         let times = spans.iter().map(|span| span.critical_time);
         let (time, weight) = (times.fold(0, u64::saturating_add), weight_of(&spans[root]));
         let has_failed = spans[root].has_failed();
-        let root = self.operations.row(root_operation(&spans[root], spans)).0;
-        let (stratum, (requests, outcomes)) = self.requests.row((root, shape));
+        let key = root_operation(&spans[root], spans, self.is_waiting_root(&spans[root]));
+        let (stratum, (requests, outcomes)) =
+            self.requests.row((self.operations.row(key).0, shape));
         if weight > 0 {
             requests.weights.observe(weight);
             requests.time.add(&product(weight, time));
@@ -255,7 +156,7 @@ impl Recorder {
             }
         }
         for at in 0..spans.len() {
-            self.observe(spans, at, stratum);
+            self.observe(spans, at, stratum, at == root);
         }
         self.close(u128::from_be_bytes(trace.0), time, weight);
         self.summary.recorded.add(&1);
@@ -279,7 +180,7 @@ impl Recorder {
         }
     }
 
-    fn observe(&mut self, spans: &[Span], at: usize, stratum: u32) {
+    fn observe(&mut self, spans: &[Span], at: usize, stratum: u32, is_root: bool) {
         let (span, node) = (&spans[at], self.nodes[at]);
         let weight = weight_of(span);
         if weight == 0 || node.is_duplicate {
@@ -303,6 +204,9 @@ impl Recorder {
                 };
                 (role, callee.service, gap.min(most))
             }
+            None if self.purpose(span) == SpanPurpose::PoolWait => {
+                (Role::Pool, span.peer, self_time)
+            }
             None if is_outgoing && node.awaited == 0 && span.peer != Name::default() => {
                 (Role::External, span.peer, self_time)
             }
@@ -320,18 +224,30 @@ impl Recorder {
                 false,
             );
         }
-        if let Some((producer, wait)) = span.queued_by(spans).filter(|_| !self.is_compatible) {
-            let queue = if producer.peer == Name::default() {
-                producer.name
-            } else {
-                producer.peer
-            };
+        let wait = QueueWait::before(spans, at, self.dialect);
+        let is_current = self.dialect == SummaryDialect::Current;
+        let mut observe_again = |role: Role, peer: Name, time: u64, has_failed: bool| {
             self.add_time(
-                ((node.operation, Role::Queue, queue), stratum),
+                ((node.operation, role, peer), stratum),
                 span,
-                wait,
-                false,
+                time,
+                has_failed,
             );
+        };
+        // A message that is delivered again has not waited for its turn.
+        if node.is_retry && is_current {
+            observe_again(Role::Backoff, peer, node.pause, false);
+        } else if let Some(wait) = wait {
+            observe_again(wait.role, wait.queue, wait.nanos, false);
+        }
+        if is_current && (is_root || span.kind == CONSUMER) {
+            // A consumer that begins its own trace is matched with its producers by the queue.
+            let queue = if is_root && span.kind == CONSUMER {
+                span.peer
+            } else {
+                Name::default()
+            };
+            observe_again(Role::Request, queue, span.duration, span.has_failed());
         }
         // The slow callee explains a timeout.
         let begins_error = span.has_failed() && !node.has_failure_below && role != Role::Outlasted;
@@ -398,7 +314,9 @@ impl Recorder {
             open.largest_failed = open.largest_failed.max(time).max(1);
         }
         timing.totals.add(&totals);
-        self.sites.row((group, false, span.place)).1.add(&totals);
+        if !matches!(group.1, Role::Request | Role::Backoff) {
+            self.sites.row((group, false, span.place)).1.add(&totals);
+        }
         (row, totals)
     }
 
@@ -413,7 +331,7 @@ impl Recorder {
                 spans => (
                     open.weight / spans,
                     (open.logs as f64 / open.weight as f64 + 0.5) as u64,
-                    match self.is_compatible {
+                    match self.dialect == SummaryDialect::Release03 {
                         true => open.failed.div_ceil(spans),
                         false => open.failed.min(open.weight / spans),
                     },
@@ -477,7 +395,7 @@ impl Recorder {
             let root = operation(root);
             let stratum = Stratum { root, shape };
             self.summary.requests.add(stratum.clone(), &requests);
-            if !self.is_compatible {
+            if self.dialect != SummaryDialect::Release03 {
                 self.summary
                     .details
                     .outcomes

@@ -2,12 +2,15 @@
 
 use foldhash::{HashMap, HashSet};
 
+use super::waits::{QueueWait, SpanPurpose};
 use super::{Name, Parent, Recorder, Span};
 use crate::database::root_operation;
 use crate::limits::{OPEN_CELLS, OPEN_ROWS};
-use crate::summary::{CONSUMER, INTERNAL, Operation, PRODUCER};
+use crate::summary::{CONSUMER, INTERNAL, Operation, PRODUCER, SummaryDialect};
 use crate::sums::{MILLISECOND, Sum as _};
-use crate::timeline::{Earliest, LOG_UNIT, Moments, OWN_TIME, QUEUE_TIME, Timeline, UNIT};
+use crate::timeline::{
+    Earliest, HarmSums, LOG_UNIT, Moments, OWN_TIME, QUEUE_TIME, Timeline, UNIT,
+};
 
 /// Internal spans between a call and the span that it counts for.
 const INTERNAL_DEPTH: usize = 32;
@@ -20,12 +23,12 @@ const WEIGHT: f64 = 65_536.0;
 pub(super) struct OpenTimeline {
     /// By operation, root operation and interval.
     cells: HashMap<(u32, u32, u64), Moments>,
-    /// By service and version.
-    versions: HashMap<(Name, Name), Earliest>,
+    /// By service, version and period.
+    versions: HashMap<(Name, Name, u8), Earliest>,
     /// Of the current trace: operations, positions and nanoseconds.
     spans: Vec<(u32, usize, u64)>,
     /// The last service and version that were noted, with a second that is not before their earliest.
-    last_version: Option<((Name, Name), u64)>,
+    last_version: Option<((Name, Name, u8), u64)>,
     /// The internal operations that are no roots.
     pub internal: HashSet<u32>,
     /// By position.
@@ -50,9 +53,29 @@ fn log_of(nanos: u64) -> u64 {
     ((1.0 + nanos as f64 / MILLISECOND).ln() * LOG_UNIT + 0.5) as u64
 }
 
+/// Returns the sums of one observation of so many nanoseconds. `failed` is its weight if it has failed a request.
+#[inline]
+fn harm_of(dialect: SummaryDialect, weight: u64, nanos: u64, failed: u64) -> HarmSums {
+    match dialect {
+        SummaryDialect::Current => HarmSums {
+            micros: weight.saturating_mul(nanos / 1000),
+            longest_millis: (nanos / 1_000_000).try_into().unwrap_or(u32::MAX),
+            failed_requests: failed as u32,
+        },
+        SummaryDialect::Release03 | SummaryDialect::Release04 => HarmSums::default(),
+    }
+}
+
 impl OpenTimeline {
     #[inline]
-    fn observe(&mut self, cell: (u32, u32, u64), weight: u64, log: u64, failed: u64) {
+    fn observe(
+        &mut self,
+        cell: (u32, u32, u64),
+        weight: u64,
+        log: u64,
+        failed: u64,
+        harm: HarmSums,
+    ) {
         self.cells.entry(cell).or_default().add(&Moments {
             traces: 1,
             weight,
@@ -60,12 +83,18 @@ impl OpenTimeline {
             logs: weight * log,
             log_squares: weight * log * log,
             failed,
+            harm,
         });
     }
 
     #[inline]
-    fn note_version(&mut self, span: &Span, second: u64) {
-        let version = (span.service, span.place[0]);
+    fn note_version(&mut self, span: &Span, second: u64, period: u8) {
+        let has_version = span.place[0] != Name::default();
+        let version = (
+            span.service,
+            span.place[0],
+            if has_version { period } else { 0 },
+        );
         if self
             .last_version
             .is_none_or(|(last, earliest)| last != version || second < earliest)
@@ -104,7 +133,7 @@ impl OpenTimeline {
 
     pub fn memory_bytes(&self) -> usize {
         self.cells.capacity() * size_of::<((u32, u32, u64), Moments)>()
-            + self.versions.capacity() * size_of::<((Name, Name), Earliest)>()
+            + self.versions.capacity() * size_of::<((Name, Name, u8), Earliest)>()
     }
 
     pub fn flush(
@@ -126,8 +155,8 @@ impl OpenTimeline {
         }
         timeline.fit();
         self.last_version = None;
-        for ((service, version), earliest) in self.versions.drain() {
-            let (service, name, kind) = (text(service), text(version), 0);
+        for ((service, version, kind), earliest) in self.versions.drain() {
+            let (service, name) = (text(service), text(version));
             (timeline.versions).add(
                 Operation {
                     service,
@@ -156,23 +185,44 @@ impl Recorder {
         recorder
     }
 
+    fn version_period(&self, second: u64) -> u8 {
+        match self.dialect {
+            SummaryDialect::Current => (second >> self.summary.timeline.version_shift()) as u8,
+            SummaryDialect::Release03 | SummaryDialect::Release04 => 0,
+        }
+    }
+
     /// Records a span on its own, which starts in this Unix second.
     #[inline]
     pub fn add_span_to_timeline(&mut self, second: u64, span: &Span) {
         let operation = self.operations.row((span.service, span.name, span.kind)).0;
         let (interval, weight) = (second >> self.summary.timeline.shift(), weight_of(span));
+        let nanos = if self.purpose(span) == SpanPurpose::Poll {
+            0
+        } else {
+            span.duration
+        };
+        let failed = weight * u64::from(span.is_error);
         self.timeline.observe(
             (operation, operation, interval),
             weight,
-            log_of(span.duration),
-            weight * u64::from(span.is_error),
+            log_of(nanos),
+            failed,
+            harm_of(self.dialect, weight, nanos, failed),
         );
-        self.timeline.note_version(span, second);
+        self.timeline
+            .note_version(span, second, self.version_period(second));
         self.flush_full_timeline();
     }
 
     /// Records a trace that starts at these Unix nanoseconds. It needs no self times, critical times or peers, and of places only the version.
     pub fn add_to_timeline(&mut self, start: u64, spans: &[Span]) {
+        self.without_idle_time(spans, |recorder, spans| {
+            recorder.add_spans_to_timeline(start / SECOND, spans)
+        });
+    }
+
+    fn add_spans_to_timeline(&mut self, second: u64, spans: &[Span]) {
         let order = |span: &&Span| {
             let has_parent = span.parent != Parent::Root;
             (has_parent, span.start, !span.duration, span.id, span.kind)
@@ -180,7 +230,16 @@ impl Recorder {
         let Some(root) = spans.iter().min_by_key(order) else {
             return;
         };
-        let (open, second) = (&mut self.timeline, start / SECOND);
+        let has_failed_consumer = spans
+            .iter()
+            .any(|span| span.is_error && span.kind == CONSUMER);
+        let may_have_redeliveries = has_failed_consumer && self.dialect == SummaryDialect::Current;
+        if may_have_redeliveries {
+            self.link(spans);
+        }
+        let has_failed_request = root.is_error || has_failed_consumer;
+        let (period, is_waiting) = (self.version_period(second), self.is_waiting_root(root));
+        let open = &mut self.timeline;
         let mut number =
             |span: &Span, kind: u8| self.operations.row((span.service, span.name, kind)).0;
         open.spans.clear();
@@ -195,16 +254,19 @@ impl Recorder {
             if span.kind != INTERNAL || span.parent == Parent::Root || span.id == root.id {
                 open.spans
                     .push((number(span, span.kind), at, span.duration));
-                if !self.is_compatible {
+                if self.dialect != SummaryDialect::Release03 {
                     open.pass_up(spans, at);
                 }
-            } else if !self.is_compatible {
+            } else if self.dialect != SummaryDialect::Release03 {
                 open.internal.insert(number(span, INTERNAL));
             }
-            if let Some((_, wait)) = span.queued_by(spans).filter(|_| !self.is_compatible) {
-                open.spans.push((number(span, QUEUE_TIME), at, wait));
+            if let Some(wait) = QueueWait::before(spans, at, self.dialect)
+                && !(may_have_redeliveries && self.nodes[at].is_retry)
+            {
+                open.spans
+                    .push((number(span, span.kind | QUEUE_TIME), at, wait.nanos));
             }
-            open.note_version(span, second);
+            open.note_version(span, second, period);
         }
         // A missing child would look like own time.
         let is_whole = spans.iter().all(|span| {
@@ -222,25 +284,35 @@ impl Recorder {
         }
         let mut observed = std::mem::take(&mut open.spans);
         observed.sort_unstable_by_key(|span| span.0);
-        let root = self.operations.row(root_operation(root, spans)).0;
+        let root = self
+            .operations
+            .row(root_operation(root, spans, is_waiting))
+            .0;
         let interval = second >> self.summary.timeline.shift();
         for same in observed.chunk_by(|a, b| a.0 == b.0) {
-            let (mut weight, mut log, mut failed) = (0, 0, 0);
+            let (mut weight, mut log, mut failed, mut time) = (0, 0, 0, 0_u64);
             for &(_, at, nanos) in same {
                 let own = weight_of(&spans[at]);
                 weight += own;
                 log += log_of(nanos);
+                time.add(&nanos);
                 failed += own * u64::from(spans[at].is_error && !open.below[at].has_failed);
             }
             if let count @ 2.. = same.len() as u64 {
-                (weight, log) = (weight / count, log / count);
-                failed = if self.is_compatible {
+                (weight, log, time) = (weight / count, log / count, time / count);
+                failed = if self.dialect == SummaryDialect::Release03 {
                     failed / count
                 } else {
                     failed.min(weight)
                 };
             }
-            open.observe((same[0].0, root, interval), weight, log, failed);
+            let harm = harm_of(
+                self.dialect,
+                weight,
+                time,
+                failed * u64::from(has_failed_request),
+            );
+            open.observe((same[0].0, root, interval), weight, log, failed, harm);
         }
         self.summary.recorded.add(&u64::from(!observed.is_empty()));
         open.spans = observed;

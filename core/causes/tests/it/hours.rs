@@ -98,11 +98,11 @@ fn shares_of_wrong_answers_in_noisy_hours() {
 }
 
 #[test]
-fn each_lasting_change_is_ranked_without_the_others() {
+fn lasting_changes_are_ordered_by_harm_and_each_is_ranked_without_the_others() {
     let faults = [
         (2, 2700.0, Effect::Slower(6.0)),
-        (6, 3000.0, Effect::Fails(0.3)),
         (MAILER, 3300.0, Effect::Backlog(0.2)),
+        (6, 3000.0, Effect::Fails(0.3)),
     ];
     let hour = Hour::new(
         1,

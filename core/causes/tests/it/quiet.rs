@@ -138,6 +138,7 @@ fn a_caller_that_does_not_wait_has_no_gap() {
             parent,
             kind,
             duration: millis * 1_000_000,
+            critical_time: millis * 1_000_000,
             weight: 1.0,
             ..Span::default()
         };

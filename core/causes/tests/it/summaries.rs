@@ -176,6 +176,9 @@ fn random_summary(random: &mut Rng) -> Summary {
     for number in 0..random.u64(..60) {
         let count = random.u32(1..6);
         let spans = (0..count).map(|_| Span {
+            is_receive: random.bool(),
+            is_scheduled: random.bool(),
+            has_partition: random.bool(),
             id: random.u64(..4),
             parent: [
                 Parent::Root,

@@ -245,7 +245,13 @@ impl<'a> Context<'a> {
             Intrinsic::SelfTime => duration(self.tree.self_time[number]),
             Intrinsic::QueueTime => {
                 match self.tree.named_parent[number].map(|parent| &self.trace.spans[parent]) {
-                    Some(parent) if (parent.kind, span.kind) == (4, 5) => {
+                    Some(parent)
+                        if match (parent.kind, span.kind) {
+                            (4, 5 | 2) | (3, 5) => true,
+                            (_, 5) | (4, 3) => span.start > parent.start + parent.duration,
+                            _ => false,
+                        } =>
+                    {
                         duration(span.start.saturating_sub(parent.start + parent.duration))
                     }
                     _ => Slot::Missing,

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use rkyv::rancor::Failure;
 use rkyv::string::ArchivedString;
 use rkyv::{Archive, Serialize};
-use vivace_causes::{SummaryKind, TraceSample};
+use vivace_causes::{SummaryDialect, SummaryKind, TraceSample};
 use vivace_columns::Level;
 use vivace_engine::{AnswerOptions, Order, SortPosition};
 use vivace_model::TraceId;
@@ -98,6 +98,12 @@ enum QuestionForm {
         selections: Vec<(String, u64, u64)>,
         settled: u64,
         /// Boxed, because the largest variant decides the layout of all.
+        options: Box<SummaryOptions>,
+    },
+    /// The same in [`SummaryDialect::Current`], from protocol level 3 on.
+    SummaryWithHarm {
+        selections: Vec<(String, u64, u64)>,
+        settled: u64,
         options: Box<SummaryOptions>,
     },
 }
@@ -216,26 +222,32 @@ impl From<&Question> for QuestionForm {
                 });
                 let (selections, settled, sample_rate) =
                     (selections.collect(), causes.settled, causes.sample.rate);
-                match causes.kind == SummaryKind::Timeline {
-                    _ if !causes.is_compatible => Self::Summary {
+                let options = Box::new(SummaryOptions {
+                    excluded: causes
+                        .excluded
+                        .iter()
+                        .map(|times| times.clone().into_inner())
+                        .collect(),
+                    sample: causes.sample.clone(),
+                    kind: causes.kind.clone(),
+                });
+                match (causes.dialect, &causes.kind) {
+                    (SummaryDialect::Current, _) => Self::SummaryWithHarm {
                         selections,
                         settled,
-                        options: Box::new(SummaryOptions {
-                            excluded: causes
-                                .excluded
-                                .iter()
-                                .map(|times| times.clone().into_inner())
-                                .collect(),
-                            sample: causes.sample.clone(),
-                            kind: causes.kind.clone(),
-                        }),
+                        options,
                     },
-                    true => Self::Timeline {
+                    (SummaryDialect::Release04, _) => Self::Summary {
+                        selections,
+                        settled,
+                        options,
+                    },
+                    (SummaryDialect::Release03, SummaryKind::Timeline) => Self::Timeline {
                         selections,
                         settled,
                         sample_rate,
                     },
-                    false => Self::Causes {
+                    (SummaryDialect::Release03, _) => Self::Causes {
                         selections,
                         settled,
                         sample_rate,
@@ -294,7 +306,7 @@ impl ArchivedQuestionForm {
         let (kind, rate) = match self {
             Self::Causes { sample_rate, .. } => (SummaryKind::Side, sample_rate),
             Self::Timeline { sample_rate, .. } => (SummaryKind::Timeline, sample_rate),
-            Self::Summary { options, .. } => {
+            Self::Summary { options, .. } | Self::SummaryWithHarm { options, .. } => {
                 return rkyv::deserialize::<SummaryOptions, Failure>(&**options).ok();
             }
             _ => return None,
@@ -316,6 +328,11 @@ impl ArchivedQuestionForm {
                 ..
             }
             | Self::Timeline {
+                selections,
+                settled,
+                ..
+            }
+            | Self::SummaryWithHarm {
                 selections,
                 settled,
                 ..
@@ -347,7 +364,11 @@ impl ArchivedQuestionForm {
                         .collect(),
                     sample,
                     kind,
-                    is_compatible: !matches!(self, Self::Summary { .. }),
+                    dialect: match self {
+                        Self::SummaryWithHarm { .. } => SummaryDialect::Current,
+                        Self::Summary { .. } => SummaryDialect::Release04,
+                        _ => SummaryDialect::Release03,
+                    },
                 })
             }
             Self::Search {

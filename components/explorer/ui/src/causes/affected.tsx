@@ -31,10 +31,10 @@ export function Affected(props: { q: string; baselineQ: string; listed: string; 
       )}
       {attributes.length > 0 && (
         <ShareTable>
-          {attributes.map(({ attribute, value, condition, share, baselineShare, symptom }) => (
+          {attributes.map(({ attribute, value, condition, share, baselineShare, symptom, service }) => (
             <tr key={condition}>
               <td>
-                <span class="muted">{attribute}</span>
+                <span class="muted">{service ? `${attribute} of ${service}` : attribute}</span>
                 <br />
                 {shortened(value) || '(empty)'} {symptom && <span class="badge">restates the failure</span>}
               </td>

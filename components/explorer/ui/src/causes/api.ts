@@ -17,12 +17,16 @@ export interface Spans {
   examples: string[]
   /** Ordinary traces of the baseline. */
   baselineExamples?: string[]
+  /** A new endpoint, or one that is `growth` times as busy. A critical time has only its spans. */
+  competingEndpoint?: { service: string; operation: string; growth?: number }
 }
 
 /** A value that the affected traces have more often than the others, on their span or on a request above it. */
 export interface AttributeValue {
   attribute: string
   value: string
+  /** For a value that names an instance: whose it is. */
+  service?: string
   /** As TraceQL. */
   condition: string
   share: number
@@ -35,6 +39,7 @@ export interface Deploy {
   service: string
   version: string
   firstSeenAt: number
+  rollback?: boolean
 }
 
 /** A stretch of time in which something was worse, with the operation that shows it most clearly. */
@@ -45,17 +50,22 @@ export interface Change {
   signal: string
   service: string
   operation: string
-  /** Seconds, or for errors a ratio. */
+  /** Typical seconds, or for errors a ratio. */
   baseline: number
   observed: number
+  baselineMean?: number
+  observedMean?: number
+  silent?: boolean
   minor?: boolean
   earlier?: Range[]
   deploy?: Deploy
   series?: [at: number, value: number][]
+  meanSeries?: [at: number, value: number][]
 }
 
 export interface Finding extends Spans {
   type: string
+  detail?: string
   unit: 'seconds' | 'calls' | 'ratio'
   addedSeconds: number
   concentratedIn?: { attribute: string; value: string; share: number }
@@ -63,6 +73,9 @@ export interface Finding extends Spans {
   endpoint?: { service: string; operation: string; baseline: number; observed: number; addedSeconds: number }
   statement?: string
   exception?: string
+  url?: string
+  retries?: { attempts: number; baselineAttempts: number; backoffSeconds: number }
+  newValues?: AttributeValue[]
   attributes?: AttributeValue[]
   message: string
 }

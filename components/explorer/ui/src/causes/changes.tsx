@@ -9,18 +9,20 @@ import { Operation } from './parts'
 import { inOrder, marksOf, without } from './timeline'
 
 const SIGNALS: Record<string, string> = {
-  latency: 'Duration',
+  latency: 'Mean duration',
   errors: 'Error ratio',
-  queue_time: 'Queue time',
+  queue_time: 'Mean queue time',
 }
 
-const signalName = ({ signal }: Change): string => SIGNALS[signal] ?? signal
+const signalName = ({ signal, silent }: Change): string =>
+  silent ? 'Unanswered' : (SIGNALS[signal] ?? signal)
 const formatOf = ({ signal }: Change): ((value: number) => string) =>
   signal === 'errors' ? percent : seconds
 
 function Chart({ found, change, all }: { found: Causes; change: Change; all: Change[] }): VNode {
   const drawn = useMemo(() => {
-    const { series = [], service, operation, observed } = change
+    const { service, operation } = change
+    const series = change.meanSeries ?? change.series ?? []
     const sides = { neutral: { start: found.baselineStart, end: found.baselineEnd }, accent: found }
     const times = series.map(([at]) => at)
     const marks = marksOf(all, change, { start: times[0] ?? 0, end: times.at(-1) ?? 0 })
@@ -31,7 +33,7 @@ function Chart({ found, change, all }: { found: Causes; change: Change; all: Cha
           name: `${service} ${operation}`,
           colour: 'text',
           values: series.map(([, value]) => value),
-          overall: observed,
+          overall: change.observedMean ?? change.observed,
         },
       ],
       bands: Object.entries(sides).flatMap(([colour, side]) =>
@@ -60,7 +62,8 @@ function Item({ change, isShown }: { change: Change; isShown: boolean }): VNode 
         <Operation spans={change} /> {change.minor && <span class="badge">minor</span>}{' '}
         {earlier.length > 0 && <span class="badge">recurs: {count(earlier.length, 'time')} before</span>}
         <p>
-          {signalName(change)} {format(change.baseline)} → <b>{format(change.observed)}</b>
+          {signalName(change)} {format(change.baselineMean ?? change.baseline)} →{' '}
+          <b>{format(change.observedMean ?? change.observed)}</b>
           <span class="muted">
             ,{' '}
             {endedAt === undefined

@@ -1,8 +1,8 @@
 import { useSignal } from '@preact/signals'
 import type { VNode } from 'preact'
-import { number, percent, shortened } from '../format'
+import { count, number, percent, shortened } from '../format'
 import { serviceClass } from '../parts/common'
-import { serviceLink, serviceName } from '../service/link'
+import { peerLink, serviceLink, serviceName } from '../service/link'
 import { eachFindingOnce, partiesOf, type Causes, type Finding, type ListedCause, type Spans } from './api'
 import { exampleLink, searchLink } from './links'
 import { Operation, seconds, signed } from './parts'
@@ -10,6 +10,8 @@ import { Operation, seconds, signed } from './parts'
 const CAUSES = 3
 const FINDINGS = 2
 const OPERATIONS = 12
+/** A critical time that has changed by less than this share of the largest change is folded. */
+const CHANGED_SHARE = 0.02
 const MAX_STATEMENT = 1000
 
 const TYPES: Record<string, string> = {
@@ -18,6 +20,10 @@ const TYPES: Record<string, string> = {
   call_count: 'Calls per request',
   errors: 'Errors',
   queue_time: 'Queue time',
+  connection_pool: 'Waiting for a pooled connection',
+  moved_calls: 'Calls have moved to this peer',
+  critical_time: 'Requests spend more time here. One span',
+  silent: 'Silent, while its callers go on. Answers per call',
 }
 
 const UNITS: Record<Finding['unit'], (value: number) => string> = {
@@ -58,15 +64,26 @@ function useFirst<T>(list: T[], first: number, what: string): [T[], VNode | fals
     every.value ? list : list.slice(0, first),
     list.length > first && (
       <button type="button" class="quiet" onClick={() => (every.value = !every.value)}>
-        {every.value ? `First ${first}` : `All ${list.length}`} {what}
+        {every.value ? `Show fewer ${what}s` : `Show ${count(list.length - first, `more ${what}`)}`}
       </button>
     ),
   ]
 }
 
+function Competitor({ spans: { competingEndpoint: endpoint } }: { spans: Spans }): VNode | null {
+  if (!endpoint) return null
+  return (
+    <span class="badge">
+      {endpoint.growth ? `${number(endpoint.growth)} times as busy` : 'new endpoint'}:{' '}
+      {endpoint.operation || 'unnamed'} of {serviceName(endpoint.service)}
+    </span>
+  )
+}
+
 function FindingItem({ finding, found, selection }: Shown & { finding: Finding }): VNode {
   const { type, concentratedIn: place, addedSeconds, examples, endpoint, statement, exception } = finding
-  const values = (finding.attributes ?? []).filter(
+  const { detail, url, retries, newValues = [] } = finding
+  const values = [...newValues, ...(finding.attributes ?? [])].filter(
     ({ attribute, value }) => !(place && attribute.endsWith(place.attribute) && value === place.value),
   )
   const value = UNITS[finding.unit]
@@ -75,8 +92,8 @@ function FindingItem({ finding, found, selection }: Shown & { finding: Finding }
       <div>
         <Operation spans={finding} />
         <p>
-          <span class="muted">{TYPES[type] ?? type}:</span> {value(finding.baseline)} →{' '}
-          <b>{value(finding.observed)}</b>
+          <span class="muted">{TYPES[type === 'errors' ? type : (detail ?? type)] ?? type}:</span>{' '}
+          {value(finding.baseline)} → <b>{value(finding.observed)}</b>
           {addedSeconds > 0 && !endpoint && (
             <span class="muted">, {signed(addedSeconds)} per request</span>
           )}{' '}
@@ -86,13 +103,26 @@ function FindingItem({ finding, found, selection }: Shown & { finding: Finding }
             </span>
           )}
         </p>
+        {retries && (
+          <p>
+            <span class="muted">Retried:</span> {number(retries.baselineAttempts)} →{' '}
+            <b>{number(retries.attempts)}</b> attempts per call, with {seconds(retries.backoffSeconds)} of
+            backoff
+          </p>
+        )}
+        {finding.competingEndpoint && (
+          <p>
+            <span class="muted">Competes with:</span> <Competitor spans={finding} />
+          </p>
+        )}
+        {url && <p class="code">{shortened(url)}</p>}
         {exception && <p class="code error-text">{shortened(exception)}</p>}
         {statement && <p class="code statement">{shortened(statement, MAX_STATEMENT)}</p>}
         {endpoint && (
           <p class="hit">
             <span class="muted">Endpoint:</span> {endpoint.operation || 'unnamed'}{' '}
             <span class="muted">of {serviceName(endpoint.service)}</span>
-            {finding.unit !== 'ratio' && type !== 'queue_time' && (
+            {finding.unit !== 'ratio' && type !== 'queue_time' && detail !== 'silent' && (
               <>
                 , {seconds(endpoint.baseline)} → <b>{seconds(endpoint.observed)}</b>
                 {endpoint.addedSeconds > 0 && (
@@ -104,13 +134,14 @@ function FindingItem({ finding, found, selection }: Shown & { finding: Finding }
         )}
         {values.length > 0 && (
           <ul class="apart" aria-label="What sets these traces apart">
-            {values.map(({ attribute, value, condition, share, baselineShare, symptom }) => (
+            {values.map(({ attribute, value, condition, share, baselineShare, symptom, service }) => (
               <li key={condition}>
                 <a class={symptom ? 'muted' : ''} href={searchLink(finding, selection, found, condition)}>
                   {attribute} = {shortened(value) || '(empty)'}
                 </a>{' '}
                 <span class="muted">
-                  in {percent(share)} of these traces, {percent(baselineShare)} of the others
+                  {service && `of ${service}, `}in {percent(share)} of these traces, {percent(baselineShare)}{' '}
+                  of the {newValues.some((one) => one.condition === condition) ? 'baseline' : 'others'}
                 </span>
               </li>
             ))}
@@ -128,16 +159,16 @@ function FindingItem({ finding, found, selection }: Shown & { finding: Finding }
 
 function CauseItem({ cause, ...shown }: Shown & { cause: ListedCause }): VNode {
   const { found } = shown
-  const [findings, more] = useFirst(cause.findings, FINDINGS, 'findings')
+  const [findings, more] = useFirst(cause.findings, FINDINGS, 'finding')
   const share = cause.score / (found.causes[0]?.score || 1)
-  // A database or queue sends no spans, so it has no charts.
+  // A database or queue sends no spans, so its page is on the map.
   const hasSpans = cause.findings.some(
     ({ service, type }) => service === cause.service || type === 'call_gap',
   )
   const from = String(
     Math.min(found.start, Math.max(found.baselineStart, 2 * found.start - found.end)) * 1000,
   )
-  const charts = serviceLink(cause.service, { from, to: String(found.end * 1000) })
+  const page = (hasSpans ? serviceLink : peerLink)(cause.service, { from, to: String(found.end * 1000) })
   return (
     <li class={serviceClass(cause.service)}>
       <header>
@@ -150,7 +181,7 @@ function CauseItem({ cause, ...shown }: Shown & { cause: ListedCause }): VNode {
         <span class="muted" title={`Score ${number(cause.score)}. Scores compare only within this list`}>
           {share < 1 ? `${Math.round(share * 100)} % as strong as the first` : 'strongest evidence'}
         </span>
-        {hasSpans && <a href={charts}>Service page</a>}
+        <a href={page}>{hasSpans ? 'Service page' : 'Show on the map'}</a>
       </header>
       <ul>
         {findings.map((finding, i) => (
@@ -164,7 +195,7 @@ function CauseItem({ cause, ...shown }: Shown & { cause: ListedCause }): VNode {
 
 /** The services that explain the difference, each with its findings. */
 export function Ranking(shown: Shown): VNode {
-  const [causes, more] = useFirst(eachFindingOnce(shown.found.causes), CAUSES, 'causes')
+  const [causes, more] = useFirst(eachFindingOnce(shown.found.causes), CAUSES, 'cause')
   return (
     <section class="card">
       <h2>
@@ -191,7 +222,10 @@ function Bar({ value, most, kind }: { value: number; most: number; kind: 'select
 
 /** Critical time per request by operation, on both sides. */
 export function CriticalPath({ found, selection }: Shown): VNode {
-  const [rows, more] = useFirst(found.criticalPath, OPERATIONS, 'operations')
+  const changes = found.criticalPath.map((row) => row.observed - row.baseline)
+  const changed = changes.filter((added) => added > CHANGED_SHARE * Math.max(0, ...changes)).length
+  const first = found.status === 'changed' ? Math.min(changed || 1, OPERATIONS) : OPERATIONS
+  const [rows, more] = useFirst(found.criticalPath, first, 'operation')
   const most = Math.max(1e-9, ...rows.flatMap((row) => [row.baseline, row.observed]))
   const compared = found.traces > 0 && found.baselineTraces > 0
   return (
@@ -217,7 +251,7 @@ export function CriticalPath({ found, selection }: Shown): VNode {
             return (
               <tr key={i}>
                 <td>
-                  <Operation spans={row} /> <span class="muted">({row.kind})</span>
+                  <Operation spans={row} /> <span class="muted">({row.kind})</span> <Competitor spans={row} />
                 </td>
                 <td>
                   <Bar value={row.baseline} most={most} kind="others" />

@@ -98,7 +98,10 @@ function Verdict({ found, box }: { found: Causes; box: Box | null }): VNode {
     .replace(/^Compared .*? baseline\./, '')
     .replace(`The most likely cause is ${found.causes[0]?.service}.`, '')
     .replace(`The most likely cause is the queue ${found.causes[0]?.service}.`, '')
-    .replace(/ The change began at .*/s, '')
+    .replace(
+      / The change began at .*?( The most harmful one: (.*?) The change began at .*)?$/s,
+      (_, __, other) => (other ? ` Another change has done more harm: ${other}` : ''),
+    )
   const { changedAt, endedAt, errorRatio = 0, baselineErrorRatio = 0, excluded = [] } = found
   const [shown] = found.changes ?? []
   const deploys = shown ? [shown.deploy ?? []].flat() : (found.deploys ?? [])
@@ -116,13 +119,13 @@ function Verdict({ found, box }: { found: Causes; box: Box | null }): VNode {
             It began at <b>{clock(changedAt * 1000)}</b>
             {endedAt === undefined ? shown && ' and still lasts' : ` and ended at ${clock(endedAt * 1000)}`}.
             {earlier.length > 0 && ` It recurs: it was also there from ${rangesText(earlier)}.`}
-            {deploys.map(({ service, version, firstSeenAt }) => (
+            {deploys.map(({ service, version, firstSeenAt, rollback }) => (
               <span key={`${service} ${version}`}>
                 {' '}
                 <b>
                   {service || 'unnamed'} {version}
                 </b>{' '}
-                was deployed at {clock(firstSeenAt * 1000)}.
+                {rollback ? 'came back' : 'was deployed'} at {clock(firstSeenAt * 1000)}.
               </span>
             ))}
           </p>

@@ -4,15 +4,16 @@ use std::borrow::Cow;
 use std::fmt::Write as _;
 
 use vivace_causes::limits::PROFILES;
-use vivace_causes::{Profile, ValueScope, sample_order};
+use vivace_causes::{Profile, SummaryDialect, ValueScope, sample_order};
 use vivace_columns::{
     Bitmap, CellKind, Cells, Chunk, Column, Level, LoadError, NO_PARENT, Strings, elements_of,
 };
 use vivace_engine::traces_of;
 use vivace_query_metrics::adjusted_count;
 use vivace_sampling::POLICY_ATTRIBUTE;
-use vivace_semconv::keys::DATABASE_STATEMENT;
-use vivace_semconv::kind::{CONSUMER, SERVER};
+use vivace_semconv::keys::{DATABASE_STATEMENT, URL};
+use vivace_semconv::kind::{CLIENT, CONSUMER, SERVER};
+use vivace_semconv::url_without_secrets;
 use vivace_shards::breathe;
 use vivace_traceql::Intrinsic;
 
@@ -23,14 +24,27 @@ pub(super) const LEVELS: [Level; 2] = [Level::Span, Level::Resource];
 const ID: Column = Column::Intrinsic(Intrinsic::SpanId);
 const KIND: Column = Column::Intrinsic(Intrinsic::Kind);
 const NAME: Column = Column::Intrinsic(Intrinsic::Name);
+const STATUS_MESSAGE: Column = Column::Intrinsic(Intrinsic::StatusMessage);
 const EXCEPTION: [&str; 2] = ["exception.type", "exception.message"];
 /// Ancestors of a span that are followed, and the server and consumer spans among them that are read beside the root.
 const DEPTH: usize = 256;
 const REQUESTS_ABOVE: usize = 3;
 
+fn service_column() -> Column {
+    Column::Attribute(Level::Resource, "service.name".into())
+}
+
 /// Returns the columns that are read beside the tables of [`LEVELS`].
 pub(super) fn columns() -> Vec<Column> {
-    let mut all = vec![ID, KIND, NAME, Column::ParentRow, Column::TraceState];
+    let mut all = vec![
+        ID,
+        KIND,
+        NAME,
+        STATUS_MESSAGE,
+        service_column(),
+        Column::ParentRow,
+        Column::TraceState,
+    ];
     all.extend(EXCEPTION.map(|key| Column::Attribute(Level::Event, key.into())));
     all
 }
@@ -94,6 +108,7 @@ struct ProfileReader<'c> {
     chunk: &'c dyn Chunk,
     named: Vec<(&'c str, &'c Cells)>,
     number: String,
+    service: Column,
 }
 
 impl<'c> ProfileReader<'c> {
@@ -106,6 +121,7 @@ impl<'c> ProfileReader<'c> {
             chunk,
             named: named.collect(),
             number: String::new(),
+            service: service_column(),
         }
     }
 
@@ -157,7 +173,7 @@ impl<'c> ProfileReader<'c> {
         Some(cells.strings.get(bits)).filter(|text| !text.is_empty())
     }
 
-    /// Returns the type of a span's last exception, and the first line of its message.
+    /// Returns the type of a span's last exception, and the first line of its message. Without a type, the status message follows.
     fn exception(&self, row: u32) -> Option<String> {
         let columns = EXCEPTION.map(|key| Column::Attribute(Level::Event, key.into()));
         self.chunk.events()?.of_span(row).rev().find_map(|event| {
@@ -166,11 +182,27 @@ impl<'c> ProfileReader<'c> {
                 .filter_map(|column| self.text(column, event))
                 .map(String::from_utf8_lossy)
                 .collect();
-            parts.join(": ").lines().next().map(str::to_owned)
+            let text = parts.join(": ").lines().next()?.to_owned();
+            let status =
+                String::from_utf8_lossy(self.text(&STATUS_MESSAGE, row).unwrap_or_default());
+            Some(match status.lines().next() {
+                Some(status)
+                    if self.text(&columns[0], event).is_none() && !text.contains(status) =>
+                {
+                    format!("{text}: {status}")
+                }
+                _ => text,
+            })
         })
     }
 
-    fn read(&mut self, pick: &Pick) -> Profile {
+    fn read(&mut self, pick: &Pick, dialect: SummaryDialect) -> Profile {
+        let is_current = dialect == SummaryDialect::Current;
+        let is_client = self
+            .chunk
+            .cells(&KIND)
+            .is_some_and(|kinds| kinds.bits_of(pick.path[0]) == u64::from(CLIENT));
+        let mut url = None;
         let (own, mut statement) = (pick.path[0], Vec::new());
         let weight = self
             .text(&Column::TraceState, own)
@@ -195,17 +227,32 @@ impl<'c> ProfileReader<'c> {
                 {
                     statement = text.to_vec();
                 }
+                if pick.is_affected
+                    && is_current
+                    && is_client
+                    && row == own
+                    && URL.iter().any(|known| known.as_bytes() == key)
+                {
+                    url = url
+                        .take()
+                        .max(url_without_secrets(&String::from_utf8_lossy(text)));
+                }
             });
         }
         for row in [own, pick.path[pick.path.len() - 1]] {
             let resource = self.chunk.shape().resource_of_span[row as usize];
+            let service = self
+                .text(&self.service, resource)
+                .filter(|_| is_current)
+                .unwrap_or_default();
             self.attributes(Level::Resource, resource, &mut |key, text, is_string| {
-                profile.add(ValueScope::Resource, key, text, is_string)
+                profile.add_of_resource(service, key, text, is_string)
             });
         }
         if pick.is_affected {
             profile.describe(
-                &String::from_utf8_lossy(&statement),
+                &url.filter(|_| statement.is_empty())
+                    .unwrap_or_else(|| String::from_utf8_lossy(&statement).into()),
                 &self.exception(own).unwrap_or_default(),
             );
         }
@@ -284,7 +331,7 @@ impl Summarizing<'_> {
             for pick in some {
                 self.recorder
                     .profiles(pick.comparison)
-                    .add(reader.read(pick));
+                    .add(reader.read(pick, self.plan.question.dialect));
             }
             self.charge(0)?;
             breathe().await;

@@ -1,6 +1,7 @@
 //! Summarizes traces for `/api/causes`.
 
 mod attributes;
+mod messaging;
 mod peers;
 mod plan;
 mod rare;

@@ -1,16 +1,19 @@
 //! Reads whom the spans of a chunk call, and which of them tell of overload.
 
-use vivace_causes::{Name, Recorder};
-use vivace_columns::{Bitmap, CellKind, Chunk, Column, Level, elements_of};
-use vivace_semconv::keys::{DATABASE_SYSTEM, MESSAGING_SYSTEM, URL};
-use vivace_semconv::{PEER_NAME, is_ambiguous_name, overloads, url_host};
+use vivace_causes::{Name, Recorder, SummaryDialect};
+use vivace_columns::{Bitmap, CellKind, Chunk, Column, Level, Strings, elements_of};
+use vivace_semconv::keys::{
+    DATABASE_SYSTEM, HOST, MESSAGING_DESTINATION_TEMPLATE, MESSAGING_GENERATED_DESTINATION,
+    MESSAGING_SYSTEM, SERVER_PORT, URL,
+};
+use vivace_semconv::{PEER_NAME, is_ambiguous_name, overloads, url_host, url_port};
 use vivace_traceql::Intrinsic;
 
 use super::texts::{Texts, name_of};
 
 const SCOPE: Column = Column::Intrinsic(Intrinsic::InstrumentationName);
 
-fn attribute(key: &str) -> Column {
+pub(super) fn attribute(key: &str) -> Column {
     Column::Attribute(Level::Span, key.into())
 }
 
@@ -25,27 +28,37 @@ pub(super) fn peer_columns() -> Vec<Column> {
         .concat()
         .into_iter()
         .chain(URL)
+        .chain(SERVER_PORT)
+        .chain([MESSAGING_DESTINATION_TEMPLATE])
+        .chain(MESSAGING_GENERATED_DESTINATION)
         .chain(overloads().map(|(key, _)| key));
     keys.map(attribute).chain([SCOPE]).collect()
 }
 
-/// Returns the spans whose status code means overload.
-pub(super) fn throttled(chunk: &dyn Chunk) -> Bitmap {
+/// Tests the kind and the bits of a value, whose text is among these strings.
+type ValueTest<'t> = &'t dyn Fn((CellKind, u64), &Strings) -> bool;
+
+/// Returns whether a value is neither 0 nor false.
+pub(super) fn is_set((kind, bits): (CellKind, u64), strings: &Strings) -> bool {
+    match kind {
+        CellKind::String => !matches!(
+            strings.get(bits),
+            b"" | b"0" | b"false" | b"False" | b"None"
+        ),
+        CellKind::Bool | CellKind::Int | CellKind::Float => bits != 0,
+        _ => false,
+    }
+}
+
+/// Returns the spans in which one of these attributes, or an element of it, passes a test.
+pub(super) fn spans_with(chunk: &dyn Chunk, keys: &[&str], test: ValueTest<'_>) -> Bitmap {
     let mut spans = Bitmap::empty(chunk.shape().spans());
-    for (key, code) in overloads() {
-        let Some(cells) = chunk.cells(&attribute(key)) else {
-            continue;
-        };
-        let is_overload = |(kind, bits): (CellKind, u64)| match kind {
-            CellKind::Int => bits == u64::from(code.number),
-            CellKind::Float => bits == f64::from(code.number).to_bits(),
-            CellKind::String => code.is_text(cells.strings.get(bits)),
-            _ => false,
-        };
+    for cells in keys.iter().filter_map(|key| chunk.cells(&attribute(key))) {
+        let passes = |value: (CellKind, u64)| test(value, &cells.strings);
         for (cell, &bits) in cells.bits.iter().enumerate() {
             let kind = cells.kind(cell);
-            if is_overload((kind, bits))
-                || kind.is_array() && elements_of(kind, cells.array(bits)).any(is_overload)
+            if passes((kind, bits))
+                || kind.is_array() && elements_of(kind, cells.array(bits)).any(passes)
             {
                 spans.insert(cells.at.as_ref().map_or(cell as u32, |at| at[cell]));
             }
@@ -54,11 +67,34 @@ pub(super) fn throttled(chunk: &dyn Chunk) -> Bitmap {
     spans
 }
 
+/// Returns the spans whose status code means overload.
+pub(super) fn throttled(chunk: &dyn Chunk) -> Bitmap {
+    let mut spans = Bitmap::empty(chunk.shape().spans());
+    for (key, code) in overloads() {
+        spans.or(&spans_with(
+            chunk,
+            &[key],
+            &|(kind, bits), strings| match kind {
+                CellKind::Int => bits == u64::from(code.number),
+                CellKind::Float => bits == f64::from(code.number).to_bits(),
+                CellKind::String => code.is_text(strings.get(bits)),
+                _ => false,
+            },
+        ));
+    }
+    spans
+}
+
 /// The columns that name peers. Each list is in order of precedence, without the columns that the chunk lacks.
 pub(super) struct PeerReader<'c> {
-    /// Each name, and whether it is ambiguous.
-    names: Vec<Texts<'c, (Name, bool)>>,
-    urls: Vec<Texts<'c, Name>>,
+    /// Each name with whether it is ambiguous, and whether the column has hosts.
+    names: Vec<(Texts<'c, (Name, bool)>, bool)>,
+    /// The host and the port of each URL.
+    urls: Vec<Texts<'c, (Name, Option<u16>)>>,
+    ports: Vec<Texts<'c, ()>>,
+    templates: Option<Texts<'c, Name>>,
+    /// The spans whose destination has a generated name.
+    generated: Bitmap,
     databases: Vec<Texts<'c, Name>>,
     brokers: Vec<Texts<'c, Name>>,
     scopes: Option<Texts<'c, Name>>,
@@ -81,7 +117,14 @@ fn first_name(columns: &mut [Texts<'_, Name>], row: u32, recorder: &mut Recorder
 impl<'c> PeerReader<'c> {
     pub fn new(chunk: &'c dyn Chunk) -> Self {
         Self {
-            names: columns(chunk, &PEER_NAME.concat()),
+            names: PEER_NAME
+                .concat()
+                .iter()
+                .filter_map(|key| Some((Texts::new(chunk, &attribute(key))?, HOST.contains(key))))
+                .collect(),
+            ports: columns(chunk, &SERVER_PORT),
+            templates: Texts::new(chunk, &attribute(MESSAGING_DESTINATION_TEMPLATE)),
+            generated: spans_with(chunk, &MESSAGING_GENERATED_DESTINATION, &is_set),
             urls: columns(chunk, &URL),
             databases: columns(chunk, &DATABASE_SYSTEM),
             brokers: columns(chunk, &MESSAGING_SYSTEM),
@@ -100,7 +143,7 @@ impl<'c> PeerReader<'c> {
         name_of(self.scopes.as_mut(), scope, recorder).unwrap_or_default()
     }
 
-    /// Returns the name of what a client or producer span calls.
+    /// Returns the name of what a client or producer span calls, or of the queue of a consumer.
     #[inline]
     pub fn peer(
         &mut self,
@@ -108,32 +151,76 @@ impl<'c> PeerReader<'c> {
         database: Option<Name>,
         recorder: &mut Recorder,
     ) -> Option<Name> {
+        let is_current = recorder.dialect == SummaryDialect::Current;
+        if is_current && let Some(name) = self.generated_destination(row, recorder) {
+            return Some(name);
+        }
+        let (mut name, port) = match self.named(row, recorder) {
+            Some(((name, is_ambiguous), is_host)) => {
+                let port = is_host.then(|| self.ports.iter_mut().find_map(|ports| ports.port(row)));
+                (
+                    if is_ambiguous {
+                        self.with_system(name, row, database, recorder)
+                    } else {
+                        name
+                    },
+                    port.flatten(),
+                )
+            }
+            None => {
+                let mut address = |url: &[u8]| {
+                    let url = String::from_utf8_lossy(url);
+                    (
+                        recorder.name(url_host(&url).unwrap_or_default()),
+                        url_port(&url),
+                    )
+                };
+                self.urls
+                    .iter_mut()
+                    .find_map(|texts| texts.get(row, &mut address))?
+            }
+        };
+        if let Some(port) = port.filter(|_| is_current) {
+            name = recorder.name_with_port(name, port);
+        }
+        Some(name)
+    }
+
+    /// Returns the template or the broker of a destination whose own name says nothing.
+    fn generated_destination(&mut self, row: u32, recorder: &mut Recorder) -> Option<Name> {
+        name_of(self.templates.as_mut(), row, recorder).or_else(|| {
+            self.generated
+                .contains(row)
+                .then(|| first_name(&mut self.brokers, row, recorder))?
+        })
+    }
+
+    /// Returns the first of `names` that a span has.
+    #[inline]
+    fn named(&mut self, row: u32, recorder: &mut Recorder) -> Option<((Name, bool), bool)> {
         let mut convert = |text: &[u8]| {
             let text = String::from_utf8_lossy(text);
             (recorder.name(&text), is_ambiguous_name(&text))
         };
-        let Some((name, is_ambiguous)) = self
-            .names
+        self.names
             .iter_mut()
-            .find_map(|texts| texts.get(row, &mut convert))
-        else {
-            let mut host = |url: &[u8]| {
-                recorder.name(url_host(&String::from_utf8_lossy(url)).unwrap_or_default())
-            };
-            return self
-                .urls
-                .iter_mut()
-                .find_map(|texts| texts.get(row, &mut host));
+            .find_map(|(texts, is_host)| Some((texts.get(row, &mut convert)?, *is_host)))
+    }
+
+    fn with_system(
+        &mut self,
+        name: Name,
+        row: u32,
+        database: Option<Name>,
+        recorder: &mut Recorder,
+    ) -> Name {
+        let system = database.or_else(|| first_name(&mut self.brokers, row, recorder));
+        let Some(system) = system.filter(|system| *system != name) else {
+            return name;
         };
-        if is_ambiguous
-            && let Some(system) = database.or_else(|| first_name(&mut self.brokers, row, recorder))
-            && system != name
-        {
-            self.qualified.clear();
-            self.qualified
-                .extend([recorder.text(system), " ", recorder.text(name)]);
-            return Some(recorder.name(&self.qualified));
-        }
-        Some(name)
+        self.qualified.clear();
+        self.qualified
+            .extend([recorder.text(system), " ", recorder.text(name)]);
+        recorder.name(&self.qualified)
     }
 }

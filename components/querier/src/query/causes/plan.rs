@@ -103,7 +103,7 @@ impl CausesPlan {
             SummaryKind::RareOperations { .. } => Recorder::of_busy_timeline(seconds),
             SummaryKind::Side | SummaryKind::Attributes(_) => Recorder::default(),
         };
-        recorder.is_compatible = self.question.is_compatible;
+        recorder.dialect = self.question.dialect;
         recorder
     }
 

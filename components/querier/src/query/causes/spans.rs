@@ -1,16 +1,19 @@
 //! Reads the spans of a chunk as `vivace_causes` takes them.
 
-use vivace_causes::{Name, PLACE_ATTRIBUTES, Parent, Place, Recorder, Span};
+use vivace_causes::{
+    INSTANCE_ATTRIBUTE, Name, PLACE_ATTRIBUTES, Parent, Place, Recorder, Span, SummaryDialect,
+};
 use vivace_columns::{
     Bitmap, CellKind, Cells, Chunk, Column, Level, LoadError, Shape, Tree, TreeIds, TreeSpan,
     known_kind,
 };
 use vivace_query_metrics::adjusted_count;
 use vivace_sampling::operations::mask_ids;
-use vivace_semconv::kind::{CLIENT, INTERNAL, PRODUCER};
+use vivace_semconv::kind::{CLIENT, CONSUMER, INTERNAL, PRODUCER};
 use vivace_semconv::{RESPONSE_WRITER_ATTRIBUTE, RESPONSE_WRITER_NAMES};
 use vivace_traceql::Intrinsic;
 
+use super::messaging::{MessagingMarks, messaging_columns, operation_columns};
 use super::peers::{PeerReader, database_columns, peer_columns, throttled};
 use super::texts::{Texts, name_of};
 
@@ -43,6 +46,7 @@ impl SpanColumns {
     pub fn new(is_timeline: bool) -> Self {
         let place = PLACE_ATTRIBUTES
             .iter()
+            .chain([&INSTANCE_ATTRIBUTE])
             .take(if is_timeline { 1 } else { usize::MAX });
         Self {
             service: Column::Attribute(Level::Resource, "service.name".into()),
@@ -50,9 +54,14 @@ impl SpanColumns {
                 .map(|&key| Column::Attribute(Level::Resource, key.into()))
                 .collect(),
             peers: if is_timeline {
-                database_columns().into()
+                [&database_columns()[..], &operation_columns()].concat()
             } else {
-                [peer_columns(), vec![response_writer_column()]].concat()
+                [
+                    peer_columns(),
+                    messaging_columns(),
+                    vec![response_writer_column()],
+                ]
+                .concat()
             },
             is_timeline,
         }
@@ -67,7 +76,7 @@ impl SpanColumns {
         chunk
             .load(&all[..all.len() - self.peers.len()], keep)
             .await?;
-        // Span attributes are costly, and a timeline needs them only for traces that may be lone database commands.
+        // Span attributes are costly, and a timeline needs them only for traces that may be lone database commands or polls.
         let (shape, kinds) = (chunk.shape(), chunk.cells(&KIND));
         let is_client =
             |row: u32| kinds.is_some_and(|kinds| kinds.bits_of(row) == u64::from(CLIENT));
@@ -105,7 +114,9 @@ pub(super) struct SpanReader<'c> {
     weights: Option<Texts<'c, f64>>,
     services: Option<Texts<'c, Name>>,
     places: [Option<Texts<'c, Name>>; 3],
+    instances: Option<Texts<'c, Name>>,
     peers: PeerReader<'c>,
+    messaging: MessagingMarks,
     /// The spans whose status code means overload.
     throttled: Bitmap,
     response_writers: Option<&'c Cells>,
@@ -139,7 +150,9 @@ impl<'c> SpanReader<'c> {
             weights: Texts::new(chunk, &Column::TraceState),
             services: names(&columns.service),
             places: std::array::from_fn(|at| columns.place.get(at).and_then(names)),
+            instances: columns.place.get(PLACE_ATTRIBUTES.len()).and_then(names),
             peers: PeerReader::new(chunk),
+            messaging: MessagingMarks::new(chunk),
             throttled: if columns.is_timeline {
                 Bitmap::empty(chunk.shape().spans())
             } else {
@@ -195,6 +208,7 @@ impl<'c> SpanReader<'c> {
         spans.clear();
         spans.resize(rows.len(), Span::default());
         let mut count = 0;
+        let is_current = recorder.dialect == SummaryDialect::Current;
         for row in rows {
             let TreeIds { id, parent_id } =
                 TreeIds::of_bits(self.numbers[0].map_or(0, |cells| cells.bits_of(row)));
@@ -208,9 +222,19 @@ impl<'c> SpanReader<'c> {
                 parent: parent_id.checked_sub(1).map_or(Parent::Root, Parent::At),
                 ..self.span(row, recorder)
             };
+            if is_current && span.kind >= CLIENT && self.tree.is_some() {
+                self.messaging.mark(row, span);
+            }
             match span.kind {
+                CONSUMER if is_current && self.tree.is_some() => {
+                    span.peer = self.peers.peer(row, None, recorder).unwrap_or_default()
+                }
                 CLIENT | PRODUCER => self.read_peer(row, span, recorder),
-                INTERNAL if span.is_error && self.tree.is_some() && !recorder.is_compatible => {
+                INTERNAL
+                    if span.is_error
+                        && self.tree.is_some()
+                        && recorder.dialect != SummaryDialect::Release03 =>
+                {
                     span.writes_response = RESPONSE_WRITER_NAMES
                         .iter()
                         .any(|end| recorder.text(span.name).ends_with(end))
@@ -222,6 +246,17 @@ impl<'c> SpanReader<'c> {
             }
         }
         spans.truncate(count);
+        // A timeline has the attributes of these traces alone.
+        if is_current
+            && self.tree.is_none()
+            && spans.iter().all(|span| span.kind == CLIENT)
+            && self
+                .shape
+                .spans_of(trace)
+                .any(|row| self.messaging.receives.contains(row))
+        {
+            spans.iter_mut().for_each(|span| span.is_receive = true);
+        }
         self.add_times(spans);
     }
 
@@ -259,7 +294,18 @@ impl<'c> SpanReader<'c> {
             name_of(texts.as_mut(), resource, recorder).unwrap_or_default()
         };
         let service = name(&mut self.services);
-        let place = self.places.each_mut().map(name);
+        let mut place = self.places.each_mut().map(name);
+        if let [.., pod] = &mut place
+            && *pod == Name::default()
+            && recorder.dialect == SummaryDialect::Current
+            && let Some(instances) = &mut self.instances
+        {
+            *pod = instances
+                .get(resource, |id| {
+                    recorder.instance_name(&String::from_utf8_lossy(id))
+                })
+                .unwrap_or_default();
+        }
         self.resource = Some((resource, service, place));
         (service, place)
     }

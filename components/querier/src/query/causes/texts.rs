@@ -39,6 +39,20 @@ impl<'c, T: Copy> Texts<'c, T> {
         (at.get(self.next) == Some(&owner)).then_some(self.next)
     }
 
+    /// Returns the owner's value as a port. Some SDKs send it as text.
+    #[inline]
+    pub fn port(&mut self, owner: u32) -> Option<u16> {
+        let cell = self.cell_of(owner)?;
+        match (self.cells.kind(cell), self.cells.bits[cell]) {
+            (CellKind::Int, bits) => bits.try_into().ok(),
+            (CellKind::String, number) => str::from_utf8(self.cells.strings.get(number))
+                .ok()?
+                .parse()
+                .ok(),
+            _ => None,
+        }
+    }
+
     /// None: the owner has no text, or an empty one.
     #[inline]
     pub fn get(&mut self, owner: u32, convert: impl FnOnce(&[u8]) -> T) -> Option<T> {

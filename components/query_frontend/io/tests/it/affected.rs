@@ -44,7 +44,7 @@ fn request(first: u64, second: u64) -> Vec<Span> {
         ("http.status_code", Val::Int(if fails { 500 } else { 200 })),
     );
     // The mailer's clock is 300 ms ahead.
-    let wait = if second >= 600 { 40_000 } else { 305 };
+    let wait = if second >= 600 { 50_000 } else { 305 };
     let mut spans = vec![
         span(
             (1, 0),
@@ -215,10 +215,10 @@ fn each_of_three_faults_has_its_own_start_cause_and_details() {
 }
 
 #[test]
-fn half_a_millisecond_beside_slow_requests_is_minor() {
+fn a_few_milliseconds_are_minor() {
     simulate(1, || async {
         let (first, mut store) = (first_second(), Store::default());
-        for (tenant, micros) in [("small", 1500), ("large", 50_000)] {
+        for (tenant, micros) in [("small", 5000), ("large", 50_000)] {
             let root = |trace: u64| Span {
                 trace,
                 id: 1,

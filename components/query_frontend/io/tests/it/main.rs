@@ -6,6 +6,7 @@ mod causes;
 mod conventions;
 mod draw;
 mod external;
+mod harm;
 mod jaeger;
 mod large_lookups;
 mod limited;

@@ -2,6 +2,7 @@
 
 mod jobs;
 mod sampled;
+mod shutdown_delay;
 
 use std::fs;
 use std::process::Command;

@@ -552,6 +552,16 @@ storage:
         self.start_again(name)
     }
 
+    /// Restarts a member with a shutdown delay that no test reaches the end of, and tells it to stop.
+    pub fn begin_shutdown_delay(&mut self, name: &str) -> Result {
+        self.configure(name, "shutdown_delay: 1h\n")?;
+        let child = self.member(name)?.child.as_ref().ok_or("it does not run")?;
+        vivace_testkit::signal(child.id(), "TERM")?;
+        self.wait_until("the shutdown delay", || {
+            Ok(self.page(name, "/ready")?.0 == 503)
+        })
+    }
+
     /// Holds a member: it keeps its connections and says nothing. Or lets it go on.
     pub fn hold(&mut self, name: &str, held: bool) -> Result {
         let child = self.member(name)?.child.as_ref().ok_or("it does not run")?;

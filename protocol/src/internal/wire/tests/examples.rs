@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use vivace_block::BlockMeta;
+use vivace_causes::SummaryDialect::{self, Current, Release03, Release04};
 use vivace_causes::{Comparison, Parent, Profile, Recorder, SummaryKind, TraceSample, ValueScope};
 use vivace_columns::{BatchChunk, Bitmap, Chunk as _, Level, Selection, ServiceStats};
 use vivace_engine::{
@@ -145,16 +146,16 @@ pub fn jobs(batch: &SpanBatch) -> Vec<(&'static str, (QueryJob, Source))> {
         others: [id(2), id(3)].into(),
         most: 100,
     };
-    let causes = |kind: SummaryKind, is_compatible: bool| {
+    let causes = |kind: SummaryKind, dialect: SummaryDialect| {
         let question = CausesQuestion {
             except: (kind == SummaryKind::Side).then(|| TraceSelection {
                 query: "{ status = error }".into(),
                 window: 6..=7,
             }),
             sample: TraceSample::by_hash(0.25),
-            excluded: Vec::from_iter((!is_compatible).then_some(6..=7)),
+            excluded: Vec::from_iter((dialect != Release03).then_some(6..=7)),
             kind,
-            is_compatible,
+            dialect,
             ..CausesQuestion::all(5..=8, 9)
         };
         (
@@ -181,15 +182,16 @@ pub fn jobs(batch: &SpanBatch) -> Vec<(&'static str, (QueryJob, Source))> {
         ),
         ("search_slice", (search_slice, slice)),
         ("metrics_ids", (metrics_ids, ids)),
-        ("causes_live", causes(SummaryKind::Side, true)),
-        ("timeline_live", causes(SummaryKind::Timeline, true)),
+        ("causes_live", causes(SummaryKind::Side, Release03)),
+        ("causes_with_harm_live", causes(SummaryKind::Side, Current)),
+        ("timeline_live", causes(SummaryKind::Timeline, Release03)),
         (
             "rare_operations_live",
             causes(
                 SummaryKind::RareOperations {
                     common: vec![("web".into(), "GET /".into(), 2)],
                 },
-                false,
+                Release04,
             ),
         ),
         (
@@ -199,20 +201,20 @@ pub fn jobs(batch: &SpanBatch) -> Vec<(&'static str, (QueryJob, Source))> {
                     affected: "{ status = error }".into(),
                     all: "{}".into(),
                 }]),
-                false,
+                Release04,
             ),
         ),
     ]
 }
 
 /// Of one trace, in which a server's call fails.
-fn summary(is_timeline: bool, is_compatible: bool) -> JobOutput {
+fn summary(is_timeline: bool, dialect: SummaryDialect) -> JobOutput {
     let mut recorder = match is_timeline {
         true => Recorder::of_timeline(3600),
         false => Recorder::default(),
     };
-    recorder.is_compatible = is_compatible;
-    if !is_compatible {
+    recorder.dialect = dialect;
+    if dialect != Release03 {
         let mut profile = Profile::new(7, true, 2.0);
         profile.add(ValueScope::Span, b"customer", b"c-7", true);
         profile.describe("SELECT 1", "KeyError");
@@ -284,9 +286,11 @@ pub fn partials(batch: &SpanBatch) -> Vec<(&'static str, Option<&'static str>, P
         ("buckets", Some(BUCKETS), metrics(BUCKETS)),
         ("histograms", Some(HISTOGRAMS), metrics(HISTOGRAMS)),
         ("compared", Some(COMPARED), metrics(COMPARED)),
-        ("summary", None, partial(summary(false, true))),
-        ("summary_details", None, partial(summary(false, false))),
-        ("timeline", None, partial(summary(true, true))),
+        ("summary", None, partial(summary(false, Release03))),
+        ("summary_details", None, partial(summary(false, Release04))),
+        ("summary_with_harm", None, partial(summary(false, Current))),
+        ("timeline_with_harm", None, partial(summary(true, Current))),
+        ("timeline", None, partial(summary(true, Release03))),
         ("tags", None, partial(JobOutput::Tags(tags))),
     ]
 }

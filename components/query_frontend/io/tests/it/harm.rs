@@ -1,0 +1,538 @@
+//! `/api/causes` on kinds of waiting, peers that come and go, spans that have not arrived, and noise.
+
+use serde_json::{Value, json};
+use vivace_protocol::internal::Caller;
+use vivace_shards::rand::below;
+
+use crate::causes::{ask, auto, first_second, list, spread};
+use crate::server::{Server, SpanLocation, Store, simulate};
+use crate::spans::Val::{Int, Text};
+use crate::spans::{Attributes, SECOND, Span};
+
+const MILLI: u64 = 1_000_000;
+const SECONDS: u64 = 600;
+/// When most faults begin.
+const LATE: u64 = 400;
+const INTERNAL: i32 = 1;
+const SERVER: i32 = 2;
+const CLIENT: i32 = 3;
+const PRODUCER: i32 = 4;
+const CONSUMER: i32 = 5;
+
+/// A span whose children run one after another.
+#[derive(Clone, Default)]
+struct Step {
+    span: Span,
+    /// Milliseconds before it starts.
+    pause: u64,
+    /// Its parent and its next sibling do not wait for it.
+    is_detached: bool,
+    children: Vec<Step>,
+}
+
+fn step(service: &'static str, name: &'static str, kind: i32, millis: u64) -> Step {
+    let (duration, resource) = (
+        millis * MILLI * (90 + below(20)) / 100,
+        vec![("service.name", Text(service))],
+    );
+    Step {
+        span: Span {
+            name,
+            kind,
+            duration,
+            resource,
+            ..Span::default()
+        },
+        is_detached: kind == CONSUMER,
+        ..Step::default()
+    }
+}
+
+impl Step {
+    fn with(mut self, attributes: Attributes) -> Self {
+        self.span.attributes.extend(attributes);
+        self
+    }
+
+    fn on(mut self, resource: Attributes) -> Self {
+        self.span.resource.extend(resource);
+        self
+    }
+
+    fn failing(mut self, fails: bool) -> Self {
+        self.span.status = if fails { 2 } else { 0 };
+        self
+    }
+
+    fn after(self, pause: u64) -> Self {
+        Self { pause, ..self }
+    }
+
+    fn over(self, children: impl IntoIterator<Item = Self>) -> Self {
+        Self {
+            children: Vec::from_iter(children),
+            ..self
+        }
+    }
+
+    /// Returns when its parent goes on.
+    fn run(self, trace: u64, parent: u64, now: u64, spans: &mut Vec<Span>) -> u64 {
+        let (at, start) = (spans.len(), now + self.pause * MILLI);
+        let (id, mut end) = (at as u64 + 1, start + self.span.duration);
+        spans.push(Span {
+            trace,
+            id,
+            parent,
+            start,
+            ..self.span
+        });
+        for child in self.children {
+            end = child.run(trace, id, end, spans);
+        }
+        spans[at].duration = end - start;
+        if self.is_detached { now } else { end }
+    }
+}
+
+fn request(children: impl IntoIterator<Item = Step>) -> Step {
+    step("web", "GET /cart", SERVER, 10).over(children)
+}
+
+fn call(callee: Step) -> Step {
+    step("web", "GET", CLIENT, 1).over([callee])
+}
+
+fn database(name: &'static str, host: &'static str, millis: u64) -> Step {
+    step("web", name, CLIENT, millis).with(vec![
+        ("db.system", Text("postgresql")),
+        ("server.address", Text(host)),
+        ("server.port", Int(5432)),
+    ])
+}
+
+fn orders() -> Attributes {
+    vec![("messaging.destination.name", Text("orders"))]
+}
+
+fn send(consumers: impl IntoIterator<Item = Step>) -> Step {
+    step("web", "send", PRODUCER, 2)
+        .with(orders())
+        .over(consumers)
+}
+
+fn consume(wait: u64) -> Step {
+    step("billing", "process", CONSUMER, 20)
+        .with(orders())
+        .after(wait + below(20))
+}
+
+fn late<T>(second: u64, before: T, after: T) -> T {
+    if second < LATE { before } else { after }
+}
+
+/// Checks the response for the requests of each second, which is the same wherever the spans are. Spans that end later are not stored.
+fn explain(
+    requests: impl Fn(u64) -> Vec<Step> + Copy + Send + Sync + 'static,
+    check: impl Fn(&Value) + Copy + Send + Sync + 'static,
+) {
+    simulate(1, move || async move {
+        let (first, mut store, mut spans) = (first_second(), Store::default(), Vec::new());
+        for (trace, (second, root)) in (1..).zip(
+            (0..SECONDS)
+                .flat_map(|second| requests(second).into_iter().map(move |root| (second, root))),
+        ) {
+            root.run(trace, 0, (first + second) * SECOND, &mut spans);
+        }
+        spans.retain(|span| span.start + span.duration < (first + SECONDS) * SECOND);
+        store
+            .add("together", SpanLocation::Live, &spans, None)
+            .await;
+        spread(&mut store, "spread", &spans).await;
+        let (server, target) = (Server::start(store, 64 << 20, None).await?, auto(first, ""));
+        let answer = ask(&server, &Caller::unrestricted("spread"), &target).await;
+        assert_eq!(
+            answer,
+            ask(&server, &Caller::unrestricted("together"), &target).await
+        );
+        println!("{}\n{}", answer.json()["message"], answer.json()["causes"]);
+        check(&answer.json());
+        Ok(())
+    });
+}
+
+fn finding(answer: &Value) -> &Value {
+    &answer["causes"][0]["findings"][0]
+}
+
+/// The first cause has a finding of this detail, or else type, which lasts and explains most of the harm.
+#[track_caller]
+fn assert_cause(answer: &Value, cause: &str, what: &str) {
+    let kind = finding(answer)
+        .get("detail")
+        .unwrap_or(&finding(answer)["type"]);
+    assert_eq!(
+        json!([
+            answer["causes"][0]["service"],
+            kind,
+            answer["minor"],
+            answer["endedAt"]
+        ]),
+        json!([cause, what, false, null])
+    );
+    assert!(answer["harm"]["explainedShare"].as_f64() > Some(0.8));
+}
+
+fn assert_unchanged(answer: &Value) {
+    assert_eq!(answer["status"], "unchanged");
+}
+
+#[test]
+fn a_dry_pool_is_the_services_unless_its_queries_have_slowed() {
+    let stock = |wait, query| {
+        request([
+            database("pg-pool.connect", "db", wait),
+            database("SELECT", "db", query),
+        ])
+    };
+    let export = || step("web", "GET /export", SERVER, 2).over([database("SELECT", "db", 2600)]);
+    explain(
+        move |second| late(second, vec![stock(1, 5)], vec![stock(900, 5), export()]),
+        |answer| {
+            assert_cause(answer, "web", "connection_pool");
+            let export = json!({"service": "web", "operation": "GET /export"});
+            assert_eq!(finding(answer)["competingEndpoint"], export);
+            let queries = list(&answer["criticalPath"])
+                .iter()
+                .filter(|row| row["operation"] == "SELECT");
+            assert_eq!(
+                Value::from_iter(queries.map(|row| row["competingEndpoint"].clone())),
+                json!([export, null])
+            );
+        },
+    );
+    explain(
+        move |second| vec![late(second, stock(1, 5), stock(900, 300))],
+        |answer| assert_cause(answer, "db", "self_time"),
+    );
+}
+
+#[test]
+fn a_peer_on_a_shared_host_has_its_port_its_own_error_ratio_and_its_retries() {
+    let post = |url| step("web", "POST", CLIENT, 20).with(vec![("url.full", Text(url))]);
+    explain(
+        move |second| {
+            let (label, fails) = (
+                || post("http://ada:secret@localhost:8003/labels?key=1"),
+                second >= LATE && second % 2 == 0,
+            );
+            vec![request(
+                [post("http://localhost:8001/"), label().failing(fails)]
+                    .into_iter()
+                    .chain(fails.then(|| label().after(200))),
+            )]
+        },
+        |answer| {
+            assert_cause(answer, "localhost:8003", "errors");
+            let found = finding(answer);
+            assert_eq!(found["url"], "http://localhost:8003/labels");
+            for (value, expected) in [
+                (&found["observed"], 0.5),
+                (&found["retries"]["attempts"], 1.5),
+                (&found["retries"]["backoffSeconds"], 0.1),
+            ] {
+                assert!(
+                    (value.as_f64().unwrap() / expected - 1.0).abs() < 0.05,
+                    "{value}"
+                );
+            }
+        },
+    );
+}
+
+#[test]
+fn time_that_no_comparison_explains_goes_to_where_it_was_spent() {
+    let failover = |millis| {
+        move |second| {
+            vec![request([late(
+                second,
+                database("SELECT", "east", 10),
+                database("SELECT", "west", millis),
+            )])]
+        }
+    };
+    explain(failover(200), |answer| {
+        assert_cause(answer, "west", "moved_calls")
+    });
+    explain(failover(10), assert_unchanged);
+    explain(
+        |second| {
+            let parallel = Step {
+                is_detached: second < LATE,
+                ..call(step("stock", "GET /stock", SERVER, 150))
+            };
+            vec![request([
+                parallel,
+                call(step("price", "GET /price", SERVER, 200)),
+            ])]
+        },
+        |answer| assert_cause(answer, "stock", "critical_time"),
+    );
+}
+
+#[test]
+fn many_peers_that_slow_together_are_one_cause() {
+    let customers = |count, slow| {
+        move |second| {
+            let number = below(count);
+            vec![request([database(
+                "SELECT",
+                format!("db-{number}.example").leak(),
+                if second >= LATE && number < slow {
+                    2000
+                } else {
+                    10
+                },
+            )])]
+        }
+    };
+    for count in [30, 1 << 40] {
+        explain(customers(count, count), |answer| {
+            assert_cause(answer, "db-*.example", "self_time");
+            assert!(list(&answer["causes"]).len() <= 2);
+        });
+    }
+    explain(customers(10, 1), |answer| {
+        assert_eq!(answer["causes"][0]["service"], "db-0.example")
+    });
+}
+
+#[test]
+fn a_wait_is_the_queues_whatever_has_sent_and_received_the_message() {
+    for (sender, receiver) in [
+        (CLIENT, CONSUMER),
+        (INTERNAL, CONSUMER),
+        (PRODUCER, SERVER),
+        (PRODUCER, CLIENT),
+    ] {
+        explain(
+            move |second| {
+                let topic = vec![
+                    (
+                        "messaging.destination.name",
+                        Text(format!("device/{second}").leak()),
+                    ),
+                    ("messaging.destination.template", Text("device/{id}")),
+                ];
+                let arrival = Step {
+                    is_detached: true,
+                    ..step("billing", "receive", receiver, 20)
+                        .with(topic.clone())
+                        .after(late(second, 50, 5000))
+                };
+                vec![request([step("web", "send", sender, 2)
+                    .with(topic)
+                    .over([arrival])])]
+            },
+            |answer| assert_cause(answer, "device/{id}", "queue_time"),
+        );
+    }
+}
+
+#[test]
+fn the_wait_for_a_redelivery_is_not_the_queues() {
+    explain(
+        |second| {
+            let fails = second >= LATE && second % 3 == 0;
+            vec![request([send(
+                [consume(50).failing(fails)]
+                    .into_iter()
+                    .chain(fails.then(|| consume(10_000))),
+            )])]
+        },
+        |answer| {
+            assert_cause(answer, "billing", "errors");
+            assert_eq!(list(&answer["causes"]).len(), 1);
+        },
+    );
+}
+
+#[test]
+fn idle_polls_and_scheduled_jobs_are_no_change() {
+    explain(
+        |second| {
+            let idle = late(second, 200, 900);
+            vec![
+                step("a", "BRPOP", CLIENT, idle).with(vec![("db.system", Text("redis"))]),
+                step("b", "fetch", CLIENT, idle)
+                    .with(vec![("messaging.operation.type", Text("receive"))]),
+                step("c", "loop", INTERNAL, 1).over([step("c", "SQS.ReceiveMessage", CLIENT, 1)
+                    .over([step("c", "POST", CLIENT, idle)])]),
+            ]
+        },
+        assert_unchanged,
+    );
+    explain(
+        |second| {
+            vec![request([send([match late(second, 0, second % 3) {
+                0 => consume(50),
+                1 => consume(60_050),
+                _ => consume(17_000).with(vec![("celery.countdown", Int(17))]),
+            }])])]
+        },
+        assert_unchanged,
+    );
+    explain(
+        |second| vec![request([send([consume(late(second, 50, 60_050))])])],
+        |answer| assert_cause(answer, "orders", "queue_time"),
+    );
+}
+
+#[test]
+fn a_change_lasts_while_its_spans_are_on_their_way() {
+    let lagging = |until| {
+        move |second| {
+            vec![request([send([consume(
+                if (150..until).contains(&second) && second % 3 == 0 {
+                    100_000
+                } else {
+                    50
+                },
+            )])])]
+        }
+    };
+    explain(lagging(SECONDS), |answer| {
+        assert_cause(answer, "orders", "queue_time")
+    });
+    explain(lagging(400), |answer| assert!(answer["endedAt"].is_u64()));
+}
+
+#[test]
+fn silence_is_a_change_only_while_the_callers_go_on() {
+    let is_silent = |answer: &Value| assert_cause(answer, "billing", "silent");
+    explain(
+        |second| vec![request([send(late(second, Some(consume(50)), None))])],
+        is_silent,
+    );
+    explain(
+        |second| {
+            late(
+                second,
+                vec![request([send([])]), consume(50)],
+                vec![request([send([])])],
+            )
+        },
+        is_silent,
+    );
+    // Batches, of which the next is not due yet.
+    explain(
+        |second| vec![request([send([consume((130 - second % 130) * 1000)])])],
+        |answer| assert_ne!(finding(answer)["detail"], "silent"),
+    );
+    let answered = || call(step("billing", "GET /bill", SERVER, 20));
+    explain(
+        move |second| {
+            vec![request([late(
+                second,
+                answered(),
+                step("web", "GET", CLIENT, 21),
+            )])]
+        },
+        is_silent,
+    );
+    explain(
+        move |second| {
+            vec![request(late(
+                second,
+                vec![send([consume(50)]), answered()],
+                vec![],
+            ))]
+        },
+        assert_unchanged,
+    );
+}
+
+#[test]
+fn a_busy_host_is_noise_unless_requests_suffer() {
+    let busy = |factor: u64| {
+        move |second| {
+            let millis = late(second, 2, 2 * factor);
+            vec![request(["a", "b", "c", "d"].map(|service| {
+                step("web", "GET", CLIENT, millis).over([step(service, "GET /", SERVER, millis)])
+            }))]
+        }
+    };
+    explain(busy(3), assert_unchanged);
+    explain(busy(15), |answer| {
+        assert_eq!(
+            json!([answer["status"], answer["minor"]]),
+            json!(["changed", false])
+        )
+    });
+}
+
+#[test]
+fn a_finding_names_one_instance_new_values_and_a_rollback_of_a_caller() {
+    explain(
+        |second| {
+            let instance = vec![
+                (
+                    "service.instance.id",
+                    Text(["one", "two"][second as usize % 2]),
+                ),
+                ("process.pid", Int(second as i64 % 2)),
+            ];
+            vec![request([call(
+                step(
+                    "price",
+                    "GET /price",
+                    SERVER,
+                    late(second, 5, 5 + second % 2 * 500),
+                )
+                .on(instance),
+            )])]
+        },
+        |answer| {
+            let values = list(&finding(answer)["attributes"])
+                .iter()
+                .map(|one| json!([one["attribute"], one["value"], one["service"]]));
+            assert_eq!(
+                Value::from_iter(values),
+                json!([["resource.service.instance.id", "two", "price"]])
+            );
+            assert_eq!(
+                finding(answer)["concentratedIn"]["attribute"],
+                "service.instance.id"
+            );
+        },
+    );
+    explain(
+        |second| {
+            let price = step("price", "GET /price", SERVER, late(second, 5, 50))
+                .with(vec![("retry.count", Int(late(second, 0, 3)))]);
+            let version = vec![(
+                "service.version",
+                Text(if (100..LATE).contains(&second) {
+                    "2"
+                } else {
+                    "1"
+                }),
+            )];
+            vec![
+                step("edge", "GET /", SERVER, 900)
+                    .on(version)
+                    .over([request([call(price)])]),
+            ]
+        },
+        |answer| {
+            assert_eq!(
+                finding(answer)["newValues"][0]["condition"],
+                "span.retry.count = 3"
+            );
+            let deploy = &answer["changes"][0]["deploy"];
+            assert_eq!(
+                json!([deploy["service"], deploy["version"], deploy["rollback"]]),
+                json!(["edge", "1", true])
+            );
+        },
+    );
+}

@@ -1,0 +1,148 @@
+//! Tests each operation for more errors.
+
+use std::collections::BTreeMap;
+
+use super::Evidence;
+use crate::harm::{FAILED_REQUEST, HANDLED_ERROR};
+use crate::limits::MIN_TRACES;
+use crate::report::{FindingDetail, FindingType};
+use crate::statistics::{Events, LEAST_ADDED_ERRORS, LEAST_SHIFT};
+use crate::strata::{Compared, Row};
+use crate::summary::{CLIENT, Group, Role};
+use crate::sums::{Examples, Sum, Timing, Weights, ratio};
+
+/// A peer with this share of an operation's added errors is tested alone.
+const OWN_ERRORS: f64 = 0.7;
+/// What a failed request counts for among causes. It often follows from a slow span elsewhere, which must not look small beside it.
+const FAILURE_WEIGHT: f64 = 0.1;
+
+pub(super) fn gather<'s>(compared: &Compared<'s>) -> Vec<Evidence<'s>> {
+    let operations = compared
+        .timings
+        .chunk_by(|a, b| a.key.operation == b.key.operation);
+    let mut all = Vec::from_iter(operations.filter_map(|rows| errors(compared, rows)));
+    let failed_requests = compared.added_failures().unwrap_or(f64::INFINITY);
+    for one in &mut all {
+        one.impact = HANDLED_ERROR * one.added
+            + FAILURE_WEIGHT * FAILED_REQUEST * one.added.min(failed_requests);
+    }
+    all
+}
+
+/// The weights of some traces on each side, and how much of them has failed.
+#[derive(Default)]
+struct Failures {
+    weights: [Weights; 2],
+    failed: [u128; 2],
+    failed_squares: [u128; 2],
+}
+
+impl Failures {
+    fn add(&mut self, row: &Row<'_, Group, Timing>) {
+        for (side, timing) in row.sides.iter().enumerate() {
+            if let Some(timing) = timing {
+                self.weights[side].add(&timing.weights);
+                self.failed[side].add(&timing.failed);
+                self.failed_squares[side].add(&timing.failed_squares);
+            }
+        }
+    }
+
+    fn share(&self, side: usize) -> f64 {
+        ratio(self.failed[side], self.weights[side].sum)
+    }
+
+    /// A sampler that keeps all failed traces tells their share better than `size` says. That counts only for the observed side,
+    /// where failures that a sample has missed cannot raise a false alarm.
+    fn observed_size(&self, size: f64) -> f64 {
+        let (weight, share) = (self.weights[1].sum as f64, self.share(1));
+        let of_failed = ratio(self.failed_squares[1], self.failed[1]);
+        match of_failed >= 1.0 {
+            true => size.max(weight / ((1.0 - share).max(0.0) * of_failed + share * weight / size)),
+            false => size,
+        }
+    }
+}
+
+/// By operation, not by group: a call that nobody answers has lost its peer.
+fn errors<'s>(compared: &Compared<'s>, rows: &[Row<'s, Group, Timing>]) -> Option<Evidence<'s>> {
+    let rows = rows.iter().filter(|row| !row.key.is_second_observation());
+    let mut all = Failures::default();
+    rows.clone().for_each(|row| all.add(row));
+    if all.failed == [0; 2] {
+        return None;
+    }
+    let mut groups: BTreeMap<&'s Group, (Failures, Examples)> = BTreeMap::new();
+    for row in rows.clone() {
+        let (failures, examples) = groups.entry(row.key).or_default();
+        failures.add(row);
+        if let Some(observed) = row.sides[1] {
+            examples.add(&observed.failures);
+        }
+    }
+    let added = |own: &Failures| own.failed[1] as f64 - own.weights[1].sum as f64 * own.share(0);
+    let worst = groups
+        .iter()
+        .max_by(|a, b| added(&a.1.0).total_cmp(&added(&b.1.0)));
+    let (&group, (failures, examples)) = worst?;
+    let rise = added(&all).max(0.0) / (all.weights[1].sum as f64).max(1.0);
+    // How much more of the operation's traffic a group has.
+    let gain = |own: &Failures| {
+        let share = |side: usize| ratio(own.weights[side].sum, all.weights[side].sum);
+        share(1) - share(0)
+    };
+    let is_unanswered = group.role != Role::Call
+        && group.operation.kind == CLIENT
+        && gain(failures) >= rise / 2.0
+        && gain(failures) * all.weights[1].sum as f64 >= failures.weights[1].sum as f64 / 2.0;
+    let answered = groups.iter().filter(|(group, _)| group.role == Role::Call);
+    let silent = answered
+        .map(|(&group, (failures, _))| (group, -gain(failures)))
+        .max_by(|a, b| a.1.total_cmp(&b.1))
+        .filter(|(_, loss)| is_unanswered && *loss >= rise / 2.0);
+    let peer: &'s str = silent.map_or(group, |(group, _)| group).called();
+    // The calls of the operation to its other peers would dilute the ratio.
+    let is_alone = added(failures) >= OWN_ERRORS * added(&all)
+        && (silent.is_some()
+            || !group.called().is_empty() && failures.weights[0].traces >= MIN_TRACES);
+    let mut strata: BTreeMap<usize, Failures> = BTreeMap::new();
+    for row in rows.filter(|row| !is_alone || row.key == group || row.key.called() == peer) {
+        strata.entry(row.stratum).or_default().add(row);
+    }
+    let (mut events, mut failed, mut calls) = (Events::default(), [0.0_f64; 2], 0.0_f64);
+    for stratum in strata.values() {
+        if let Some(sizes) = compared.sizes(stratum.weights.each_ref()) {
+            let (shares, weight) = (
+                [stratum.share(0), stratum.share(1)],
+                stratum.weights[1].sum as f64,
+            );
+            events.add([sizes[0], stratum.observed_size(sizes[1])], shares);
+            failed = [0, 1].map(|side| failed[side] + shares[side] * weight);
+            calls += weight;
+        }
+    }
+    let values = failed.map(|failed| failed / calls.max(1.0));
+    let (z, rise) = (events.z(), (values[1] - values[0]).max(0.0));
+    let shift = (rise / (values[0] + 0.01)).ln_1p() * (1.0 - 2.0 / z.max(2.0));
+    let z = if shift >= LEAST_SHIFT { z } else { 0.0 };
+
+    let added = compared.per_request(1, rise * calls);
+    Some(Evidence {
+        detail: (group.role == Role::Pool).then_some(FindingDetail::ConnectionPool),
+        group: Some(group),
+        peer,
+        blamed: match silent.is_some() || group.role == Role::External {
+            true => peer,
+            false => &group.operation.service,
+        },
+        shift,
+        values,
+        added,
+        calls,
+        examples: examples.clone(),
+        z,
+        cautious_z: z,
+        is_relevant: rise >= LEAST_ADDED_ERRORS,
+        ..Evidence::new(FindingType::Errors, &group.operation)
+    })
+}

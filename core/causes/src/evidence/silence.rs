@@ -1,0 +1,206 @@
+//! Finds services and consumers that have stopped answering while their callers and producers go on without an error.
+
+use std::collections::BTreeMap;
+
+use super::Evidence;
+use crate::change::Change;
+use crate::harm::missing_answer;
+use crate::report::{FindingDetail, FindingType};
+use crate::statistics::Events;
+use crate::summary::{CLIENT, CONSUMER, Operation, PRODUCER, Role, SERVER, Summary};
+use crate::sums::{Sum as _, Timing, Totals, ratio};
+
+/// A service is silent if it has at most this share of its usual answers.
+const SILENT_SHARE: f64 = 0.2;
+/// It counts like an error ratio that has risen from nothing to all.
+const SHIFT: f64 = 4.6;
+/// Without a timeline, messages that usually wait so many nanoseconds may still be on their way.
+const LONG_WAIT: f64 = 30e9;
+
+/// One calling or producing operation, on both sides. Answers are sums of weights.
+#[derive(Default)]
+struct Caller<'s> {
+    spans: [Timing; 2],
+    /// By service, with one of its operations.
+    answers: BTreeMap<&'s str, (&'s Operation, [f64; 2])>,
+}
+
+impl<'s> Caller<'s> {
+    fn add_answers(&mut self, handler: &'s Operation, side: usize, weight: u128) {
+        self.answers
+            .entry(&handler.service)
+            .or_insert((handler, [0.0; 2]))
+            .1[side] += weight as f64;
+    }
+
+    fn calls(&self) -> [f64; 2] {
+        self.spans.each_ref().map(|side| side.totals.calls as f64)
+    }
+
+    fn all_answers(&self) -> [f64; 2] {
+        [0, 1].map(|side| {
+            self.answers
+                .values()
+                .map(|(_, answers)| answers[side])
+                .sum()
+        })
+    }
+}
+
+/// Returns the callers that something has answered, by their operation and root operation. A consumer that begins its own traces
+/// answers the producers of its queue, which have no root here.
+fn callers(summaries: [&Summary; 2]) -> BTreeMap<(&Operation, Option<&Operation>), Caller<'_>> {
+    let mut callers: BTreeMap<_, Caller<'_>> = BTreeMap::new();
+    let mut producers: BTreeMap<&str, &Operation> = BTreeMap::new();
+    for ((group, _), _) in summaries[1]
+        .timings
+        .iter()
+        .filter(|(key, _)| key.0.operation.kind == PRODUCER && key.0.role == Role::External)
+    {
+        producers.entry(&group.peer).or_insert(&group.operation);
+    }
+    for (side, summary) in summaries.into_iter().enumerate() {
+        for ((link, stratum), calls) in summary
+            .calls
+            .iter()
+            .filter(|(key, _)| matches!(key.0.child.kind, SERVER | CONSUMER))
+        {
+            // Without a span of the call, nothing shows that it is still made.
+            if let Some(parent) = link
+                .parent
+                .as_ref()
+                .filter(|parent| matches!(parent.kind, CLIENT | PRODUCER))
+            {
+                callers
+                    .entry((parent, Some(&stratum.root)))
+                    .or_default()
+                    .add_answers(&link.child, side, calls.calls);
+            }
+        }
+        for ((group, _), timing) in summary
+            .timings
+            .iter()
+            .filter(|(key, _)| key.0.role == Role::Request)
+        {
+            if let Some(&producer) = producers.get(&*group.peer) {
+                callers.entry((producer, None)).or_default().add_answers(
+                    &group.operation,
+                    side,
+                    timing.totals.calls,
+                );
+            }
+        }
+    }
+    for (side, summary) in summaries.into_iter().enumerate() {
+        for ((group, stratum), timing) in summary
+            .timings
+            .iter()
+            .filter(|(key, _)| !key.0.is_second_observation())
+        {
+            let of_queue = producers
+                .get(&*group.peer)
+                .filter(|_| group.operation.kind == PRODUCER);
+            for key in of_queue
+                .map(|&producer| (producer, None))
+                .into_iter()
+                .chain([(&group.operation, Some(&stratum.root))])
+            {
+                callers
+                    .entry(key)
+                    .and_modify(|caller| caller.spans[side].add(timing));
+            }
+        }
+    }
+    callers
+}
+
+/// It looks at incomplete traces too, since the callees of a silent service are orphans.
+pub(crate) fn gather<'s>(
+    summaries: [&'s Summary; 2],
+    change: Option<&Change>,
+) -> Vec<Evidence<'s>> {
+    // A dropped row would look like silence. So would the pause of a batch consumer, which a timeline can tell.
+    if summaries.iter().any(|summary| summary.is_cut())
+        || change.is_some_and(|change| !change.has_silence)
+    {
+        return Vec::new();
+    }
+    let mut requests: BTreeMap<Option<&Operation>, [f64; 2]> = BTreeMap::new();
+    for (side, summary) in summaries.into_iter().enumerate() {
+        for (stratum, own) in summary.requests.iter() {
+            for root in [None, Some(&stratum.root)] {
+                requests.entry(root).or_default()[side] += own.weights.sum as f64;
+            }
+        }
+    }
+    let mut waits: BTreeMap<&Operation, Totals> = BTreeMap::new();
+    for ((group, _), timing) in summaries[0]
+        .timings
+        .iter()
+        .filter(|(key, _)| key.0.role == Role::Queue)
+    {
+        waits
+            .entry(&group.operation)
+            .or_default()
+            .add(&timing.totals);
+    }
+    let is_prompt = |consumer: &Operation| {
+        waits
+            .get(consumer)
+            .is_some_and(|waits| ratio(waits.time, waits.calls) < LONG_WAIT)
+    };
+    let mut silent: BTreeMap<&str, Evidence<'_>> = BTreeMap::new();
+    for ((operation, root), caller) in callers(summaries) {
+        let (calls, all_answers) = (caller.calls(), caller.all_answers());
+        let Some(traffic) = requests
+            .get(&root)
+            .filter(|traffic| !traffic.contains(&0.0) && !calls.contains(&0.0))
+        else {
+            continue;
+        };
+        // One operation may call several services. If it has dropped one of them, it has no more unanswered calls than before.
+        let growth = if operation.kind == PRODUCER {
+            calls[1] / calls[0]
+        } else {
+            traffic[1] / traffic[0]
+        };
+        let unanswered =
+            |side: usize| calls[side] - all_answers[side] - caller.spans[side].totals.failed as f64;
+        for (&service, &(handler, answers)) in &caller.answers {
+            let expected = answers[0] * growth;
+            let may_be_waiting = change.is_none()
+                && root.is_some()
+                && handler.kind == CONSUMER
+                && !is_prompt(handler);
+            if may_be_waiting
+                || answers[1] >= SILENT_SHARE * expected
+                || unanswered(1) - unanswered(0) * growth < expected / 2.0
+            {
+                continue;
+            }
+            let values = [0, 1].map(|side| answers[side] / calls[side]);
+            let sizes = caller
+                .spans
+                .each_ref()
+                .map(|side| side.weights.sum as f64 / side.weights.typical());
+            let mut events = Events::default();
+            events.add(
+                [sizes[1], sizes[0]],
+                [values[1].min(1.0), values[0].min(1.0)],
+            );
+            let known = silent.entry(service).or_insert_with(|| Evidence {
+                detail: Some(FindingDetail::Silent),
+                shift: SHIFT,
+                is_relevant: true,
+                ..Evidence::new(FindingType::CallCount, handler)
+            });
+            known.impact += missing_answer(handler) * (expected - answers[1]) / requests[&None][1];
+            if events.z() >= known.z {
+                (known.z, known.cautious_z, known.values) = (events.z(), events.z(), values);
+                (known.operation, known.parent, known.examples) =
+                    (handler, Some(operation), caller.spans[1].slowest.clone());
+            }
+        }
+    }
+    silent.into_values().collect()
+}

@@ -1,0 +1,193 @@
+//! Tells waiting from work: messages in queues, idle polls, and waits for a pooled connection.
+
+use vivace_semconv::{
+    CONNECT_NAMES, has_queue_time, is_poll_name, is_pool_wait_name, may_receive_from,
+};
+
+use super::{Name, Recorder, Span};
+use crate::children::parent_of;
+use crate::summary::{CLIENT, CONSUMER, PRODUCER, Role, SERVER, SummaryDialect};
+
+const MILLISECOND: u64 = 1_000_000;
+const MINUTE: u64 = 60_000 * MILLISECOND;
+/// A scheduled message arrives within this time of when it is due.
+const SCHEDULE_PRECISION: u64 = 1500 * MILLISECOND;
+/// A wait for a connection that fails sooner is no timeout of the pool: the peer has refused.
+const LEAST_POOL_TIMEOUT: u64 = 100 * MILLISECOND;
+/// Ancestors of a span that are searched for a poll or a request.
+const POLL_DEPTH: usize = 16;
+
+/// What the name of a span says that it does.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum SpanPurpose {
+    Work,
+    Poll,
+    PoolWait,
+    Connect,
+}
+
+impl SpanPurpose {
+    pub fn of_name(name: &str) -> Self {
+        match name {
+            _ if is_poll_name(name) => Self::Poll,
+            _ if is_pool_wait_name(name) => Self::PoolWait,
+            _ if CONNECT_NAMES.contains(&name) => Self::Connect,
+            _ => Self::Work,
+        }
+    }
+}
+
+/// The time between the sending of a message and its arrival.
+pub(super) struct QueueWait {
+    pub queue: Name,
+    pub role: Role,
+    pub nanos: u64,
+}
+
+impl QueueWait {
+    /// Returns None if the span receives no message from its parent, or one that was scheduled ahead.
+    #[inline]
+    pub fn before(spans: &[Span], at: usize, dialect: SummaryDialect) -> Option<Self> {
+        let (span, sender) = (&spans[at], &spans[parent_of(spans, at)?]);
+        if !may_receive_from(sender.kind, span.kind) {
+            return None;
+        }
+        let nanos = span.start.saturating_sub(sender.end());
+        let is_message = match dialect {
+            SummaryDialect::Release03 => false,
+            SummaryDialect::Release04 => (sender.kind, span.kind) == (PRODUCER, CONSUMER),
+            // Messages that arrive before their sender ends are the baseline of those that wait.
+            SummaryDialect::Current => {
+                span.kind == CONSUMER
+                    || span.service != sender.service
+                    || has_queue_time(sender.kind, span.kind, nanos > 0)
+            }
+        };
+        let is_round = dialect == SummaryDialect::Current
+            && !(span.has_partition || sender.has_partition)
+            && nanos > MINUTE / 2
+            && (nanos % MINUTE).min(MINUTE - nanos % MINUTE) < SCHEDULE_PRECISION;
+        let names = match sender.kind {
+            PRODUCER => [sender.peer, span.peer],
+            _ => [span.peer, sender.peer],
+        };
+        (is_message && !span.is_scheduled && !sender.is_scheduled).then(|| Self {
+            queue: names
+                .into_iter()
+                .find(|name| *name != Name::default())
+                .unwrap_or(sender.name),
+            role: if is_round {
+                Role::RoundWait
+            } else {
+                Role::Queue
+            },
+            nanos,
+        })
+    }
+}
+
+fn ancestors(spans: &[Span], at: usize) -> impl Iterator<Item = usize> {
+    std::iter::successors(parent_of(spans, at), |at| parent_of(spans, *at)).take(POLL_DEPTH)
+}
+
+impl Recorder {
+    #[inline]
+    pub(super) fn purpose(&self, span: &Span) -> SpanPurpose {
+        let of_name = self.purposes.get((span.name.0 as usize).wrapping_sub(1));
+        match (of_name, span.kind) {
+            _ if self.dialect != SummaryDialect::Current => SpanPurpose::Work,
+            (_, CLIENT | CONSUMER) if span.is_receive => SpanPurpose::Poll,
+            (Some(SpanPurpose::Poll), CLIENT | CONSUMER) => SpanPurpose::Poll,
+            (None | Some(SpanPurpose::Poll), _) | (_, SERVER | PRODUCER | CONSUMER) => {
+                SpanPurpose::Work
+            }
+            // A plain `connect` is a pool's only in the instrumentation of databases.
+            (Some(SpanPurpose::PoolWait), _)
+                if span.database == Name::default() && self.text(span.name) == "connect" =>
+            {
+                SpanPurpose::Connect
+            }
+            (Some(SpanPurpose::PoolWait), _)
+                if span.is_error && span.duration < LEAST_POOL_TIMEOUT =>
+            {
+                SpanPurpose::Connect
+            }
+            (Some(purpose), _) => *purpose,
+        }
+    }
+
+    /// Returns whether a root, in the spans that [`Self::without_idle_time`] gives, serves nobody.
+    pub(super) fn is_waiting_root(&self, root: &Span) -> bool {
+        match self.purpose(root) {
+            SpanPurpose::Work => false,
+            SpanPurpose::Poll => root.duration == 0,
+            SpanPurpose::PoolWait | SpanPurpose::Connect => true,
+        }
+    }
+
+    /// Returns whether a span waits for a message, and nobody waits for the span. It needs the nodes of the trace.
+    fn is_idle_poll(&self, spans: &[Span], at: usize) -> bool {
+        let span = &spans[at];
+        // Some consumers process their message in the span that receives it.
+        if self.purpose(span) != SpanPurpose::Poll
+            || span.kind == CONSUMER && self.nodes[at].awaited > 0
+        {
+            return false;
+        }
+        match parent_of(spans, at).map(|above| &spans[above]) {
+            Some(sender) if sender.kind == PRODUCER || sender.service != span.service => {
+                span.start < sender.start
+            }
+            _ => !ancestors(spans, at).any(|above| matches!(spans[above].kind, SERVER | CONSUMER)),
+        }
+    }
+
+    /// Passes on the spans of a trace as if its idle polls took no time. These last longer when there is less to do. Their errors stay.
+    #[inline]
+    pub(super) fn without_idle_time(
+        &mut self,
+        spans: &[Span],
+        record: impl FnOnce(&mut Self, &[Span]),
+    ) {
+        let mut copy = std::mem::take(&mut self.without_polls);
+        copy.clear();
+        if spans
+            .iter()
+            .any(|span| span.kind >= CLIENT && self.purpose(span) == SpanPurpose::Poll)
+        {
+            copy.extend(spans);
+            self.shorten_idle_polls(spans, &mut copy);
+        }
+        record(self, if copy.is_empty() { spans } else { &copy });
+        self.without_polls = copy;
+    }
+
+    fn shorten_idle_polls(&mut self, spans: &[Span], copy: &mut [Span]) {
+        self.link(spans);
+        for (at, span) in spans.iter().enumerate() {
+            // The SDK's request below a poll is idle too, but not the processing of what it has fetched.
+            let path = [at].into_iter().chain(ancestors(spans, at));
+            let mut path = path.take_while(|step| match spans[*step].kind == CONSUMER {
+                true => *step == at,
+                false => span.kind != CONSUMER && span.start < spans[*step].end(),
+            });
+            let Some(poll) = path.find(|step| self.is_idle_poll(spans, *step)) else {
+                continue;
+            };
+            copy[at] = Span {
+                start: span.end(),
+                duration: 0,
+                self_time: 0,
+                critical_time: 0,
+                ..*span
+            };
+            for above in ancestors(spans, at)
+                .take_while(|above| poll == at && spans[*above].start <= span.start)
+            {
+                let idle = copy[above].duration.min(span.duration);
+                copy[above].duration -= idle;
+                copy[above].start = copy[above].start.saturating_add(idle);
+            }
+        }
+    }
+}

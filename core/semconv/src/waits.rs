@@ -1,0 +1,118 @@
+//! Spans and gaps between spans that are waiting rather than work: in a queue, for a message, and for a connection.
+
+use crate::RECEIVE_OPERATIONS;
+use crate::kind::{CLIENT, CONSUMER, PRODUCER, SERVER};
+
+/// The names of spans that only open a connection. Without a parent, such a span is no request.
+pub const CONNECT_NAMES: [&str; 6] = [
+    "tcp.connect",
+    "tls.connect",
+    "ipc.connect",
+    "dns.lookup",
+    "dns.promises.lookup",
+    "pg.connect",
+];
+
+/// The names of spans that wait for a connection of a pool. A leading `*` stands for any text. The conventions have no attribute for it.
+pub const POOL_WAIT_PATTERNS: [&str; 9] = [
+    "*pool.connect",
+    "*pool.acquire",
+    "*Pool.acquire",
+    "*pool.checkout",
+    "*Pool#checkout",
+    "*.getConnection",
+    "*acquireConnection",
+    "prisma:engine:connection",
+    "connect",
+];
+
+/// Commands of Redis, and calls of cloud SDKs, that block until a message arrives.
+const BLOCKING_COMMANDS: [&str; 13] = [
+    "BLPOP",
+    "BRPOP",
+    "BRPOPLPUSH",
+    "BLMOVE",
+    "BLMPOP",
+    "BZPOPMIN",
+    "BZPOPMAX",
+    "BZMPOP",
+    "XREAD",
+    "XREADGROUP",
+    "ReceiveMessage",
+    "Pull",
+    "StreamingPull",
+];
+
+/// Returns whether a span's name matches one of [`POOL_WAIT_PATTERNS`].
+pub fn is_pool_wait_name(name: &str) -> bool {
+    POOL_WAIT_PATTERNS
+        .iter()
+        .any(|pattern| match pattern.strip_prefix('*') {
+            Some(suffix) => name.ends_with(suffix),
+            None => name == *pattern,
+        })
+}
+
+/// Returns whether the name of a client or consumer span says that it fetches messages, as `receive orders` and `BRPOP` do.
+pub fn is_poll_name(name: &str) -> bool {
+    let ends = [
+        name.split(' ').next(),
+        name.rsplit([' ', '.', '-']).next(),
+        name.rsplit_once("Subscriber/").map(|parts| parts.1),
+    ];
+    let is_poll = |word: &str| {
+        RECEIVE_OPERATIONS
+            .iter()
+            .chain(&BLOCKING_COMMANDS)
+            .any(|known| word.eq_ignore_ascii_case(known))
+    };
+    ends.into_iter().flatten().any(is_poll)
+}
+
+/// Returns whether a span can be the arrival of a message that its parent has sent.
+#[inline]
+pub fn may_receive_from(parent_kind: u8, kind: u8) -> bool {
+    matches!(
+        (parent_kind, kind),
+        (_, CONSUMER) | (PRODUCER, SERVER | CLIENT)
+    )
+}
+
+/// Returns whether a span has a queue time. `is_after` says that it starts after the end of its parent. Otherwise it may be a step
+/// of its parent, such as the request with which a producer sends.
+#[inline]
+pub fn has_queue_time(parent_kind: u8, kind: u8, is_after: bool) -> bool {
+    matches!(
+        (parent_kind, kind),
+        (PRODUCER, CONSUMER | SERVER) | (CLIENT, CONSUMER)
+    ) || is_after && may_receive_from(parent_kind, kind)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn waits_are_known_by_their_names() {
+        for name in [
+            "receive orders",
+            "orders receive",
+            "brpop",
+            "redis-BLPOP",
+            "SQS.ReceiveMessage",
+            "google.pubsub.v1.Subscriber/Pull",
+        ] {
+            assert!(is_poll_name(name) && !is_pool_wait_name(name), "{name}");
+        }
+        for name in [
+            "pg-pool.connect",
+            "HikariDataSource.getConnection",
+            "connect",
+        ] {
+            assert!(is_pool_wait_name(name) && !is_poll_name(name), "{name}");
+        }
+        for name in ["GET /poll", "process orders", "pg.connect", "RPOP", ""] {
+            assert!(!is_poll_name(name) && !is_pool_wait_name(name), "{name}");
+        }
+    }
+}
