@@ -37,7 +37,7 @@ def main() -> None:
     for batch in TracesData.FromString(recording.with_suffix(".pb").read_bytes()).resource_spans:
         clean(batch.resource)
         resource = resources.setdefault(json.dumps(MessageToDict(batch.resource)), len(resources))
-        for scope, span in ((scope.scope.name, span) for scope in batch.scope_spans for span in scope.spans):
+        for scope, span in ((some.scope.name, one) for some in batch.scope_spans for one in some.spans):
             trace, row = traces[span.trace_id], (span.start_time_unix_nano // 1000, span.end_time_unix_nano // 1000, span.span_id, span.parent_span_id)
             for field in ("trace_id", "span_id", "parent_span_id", "start_time_unix_nano", "end_time_unix_nano", "links"):
                 span.ClearField(field)

@@ -5,6 +5,8 @@ use crate::summary::{CLIENT, CONSUMER, INTERNAL, PRODUCER, SERVER};
 
 /// A child is background work if it outlives its parent by more than so many nanoseconds, and than this part of the parent's duration.
 const LEAST_OVERHANG: (u64, u64) = (5_000_000, 20);
+/// Spans of Node.js start at whole milliseconds, so an immediate retry can seem to overlap the attempt before it.
+const START_PRECISION: u64 = 1_000_000;
 
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Node {
@@ -155,8 +157,9 @@ impl Children {
                 && !node.is_idle(span)
                 && call(&first, nodes) == call(&second, nodes)
                 && (callee.zip(next_callee)).is_none_or(|(a, b)| a.service == b.service)
-                && let Some(wait) = next.start.checked_sub(span.end())
+                && span.end().saturating_sub(next.start) <= START_PRECISION.min(span.duration / 2)
             {
+                let wait = next.start.saturating_sub(span.end());
                 (nodes[second.1].is_retry, nodes[second.1].pause) = (true, wait);
                 nodes[first.0].backoff = nodes[first.0].backoff.saturating_add(wait);
             }

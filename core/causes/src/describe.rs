@@ -263,9 +263,15 @@ pub(crate) fn message(evidence: &Evidence<'_>, finding: &Finding) -> String {
         let [before, after] = [retries.baseline_attempts, retries.attempts].map(number);
         let _ = write!(
             text,
-            ". They are retried: a call takes {after} attempts instead of {before}, with {} of backoff",
-            duration(retries.backoff_seconds * SECOND)
+            ". They are retried: a call takes {after} attempts instead of {before}"
         );
+        if retries.backoff_seconds >= 0.001 {
+            let _ = write!(
+                text,
+                ", with {} of backoff",
+                duration(retries.backoff_seconds * SECOND)
+            );
+        }
     }
     if let Some(endpoint) = &finding.competing_endpoint {
         let state = endpoint.growth.map_or("new".to_owned(), |growth| {

@@ -27,6 +27,8 @@ pub(crate) const MINOR_ERRORS: f64 = 0.01;
 const HARMLESS_TIME: f64 = 2.0 * MILLISECOND;
 /// A busy host, a pause or a burst can add so much to a call.
 pub(crate) const NOISE_TIME: f64 = 50.0 * MILLISECOND;
+/// A host is busy for fewer seconds than this.
+const NOISE_SECONDS: u64 = 600;
 /// A brief slowdown that is over is a change only if it has added so much to a request.
 pub(crate) const PAUSE_TIME: f64 = SECOND;
 
@@ -83,20 +85,23 @@ impl Severity {
                 .sum::<f64>()
         });
         let has_ended = change.is_some_and(|change| change.report.ended_at.is_some());
-        // Whatever the reason, requests that keep taking twice as long, by more than noise adds to a call, have changed.
-        let doubled = requests
+        // Whatever the reason, requests that keep taking several times as long have changed.
+        let is_long =
+            change.is_some_and(|change| change.sides[1].extent().seconds() >= NOISE_SECONDS);
+        let of_request =
+            |[before, after]: [f64; 2]| match (after / before, (after - before) / NOISE_TIME) {
+                _ if change.is_some_and(|change| change.is_brief) => Self::Harmless,
+                (2.0.., 3.0..) | (4.0.., 0.5..) => Self::Major,
+                (2.0.., 1.0..) | (3.0.., 0.2..) if !has_ended => Self::Minor,
+                (2.0.., 0.2..) if is_long && !has_ended => Self::Minor,
+                _ => Self::Harmless,
+            };
+        let slower = requests
             .iter()
-            .filter(|one| one.is_notable() && !one.is_tail && one.values[1] >= 2.0 * one.values[0]);
-        let least = match doubled
-            .map(|one| one.values[1] - one.values[0])
-            .fold(0.0, f64::max)
-            / NOISE_TIME
-        {
-            _ if change.is_some_and(|change| change.is_brief) => Self::Harmless,
-            3.0.. => Self::Major,
-            1.0.. if !has_ended => Self::Minor,
-            _ => Self::Harmless,
-        };
+            .filter(|one| one.is_notable() && !one.is_tail);
+        let least = slower
+            .map(|one| of_request(one.values))
+            .fold(Self::Harmless, Self::max);
         causes
             .iter()
             .map(|cause| Self::of_findings(&cause.evidence, change, 2.0 * noise > rest))
@@ -117,25 +122,42 @@ impl Severity {
             None if findings.iter().all(|one| one.is_tail) => 2.0,
             _ => 1.0,
         };
-        let (mut added, mut share, mut of_failures) = (0.0, 0.0, Self::Harmless);
-        for one in findings.iter().filter(|one| !one.is_noise) {
+        let (mut added, mut largest, mut share, mut of_failures) =
+            (0.0, 0.0_f64, 0.0, Self::Harmless);
+        for one in findings {
             match one.kind {
-                _ if one.detail == Some(FindingDetail::Silent) => return Self::Major,
+                _ if one.detail == Some(FindingDetail::Silent) => {
+                    of_failures = of_failures.max(if one.is_noise {
+                        Self::Minor
+                    } else {
+                        Self::Major
+                    })
+                }
+                _ if one.is_noise => {}
                 FindingType::Errors => {
                     of_failures =
                         of_failures.max(Self::of_errors((one.values[1] - one.values[0]) / margin))
                 }
                 _ => {
-                    added += one.own_requests[0]
+                    // A tail harms its few requests far more than their mean says.
+                    let slowest = if one.is_tail {
+                        one.examples.least() as f64 / 8.0
+                    } else {
+                        0.0
+                    };
+                    let own = one.own_requests[0].max(slowest.min(MINOR_TIME * 2.0))
                         * if one.kind == FindingType::QueueTime {
                             QUEUE_WEIGHT
                         } else {
                             one.felt
                         };
+                    (added, largest) = (added + own, largest.max(own));
                     share += one.own_requests[0] * one.felt / one.own_requests[1].max(1.0);
                 }
             }
         }
+        // The findings may be of different requests.
+        let added = f64::min(added, 2.0 * largest);
         let of_time = Self::of_time(added, share / margin);
         // The less certain it is that a slowdown lasts, the larger it has to be.
         let (is_brief, has_ended) = change.map_or((false, false), |change| {

@@ -1,11 +1,14 @@
 //! Tells the findings that a busy host, a pause or a burst explains.
 
+use std::collections::BTreeSet;
+
 use vivace_sort::ColdSort;
 
 use crate::change::Change;
 use crate::evidence::Evidence;
 use crate::harm::NOISE_TIME;
 use crate::report::FindingType;
+use crate::statistics::LEAST_SHIFT;
 use crate::sums::MILLISECOND;
 
 /// What such a finding counts for.
@@ -15,8 +18,9 @@ const BURST_WAIT: f64 = 100.0 * MILLISECOND;
 /// Shorter spans hardly show a busy host.
 const LEAST_WITNESS_TIME: f64 = 0.3 * MILLISECOND;
 const LEAST_WITNESSES: usize = 3;
-/// On a busy host, some operations shift up to so many times as much as the typical one.
+/// On a busy host, some operations shift up to so many times as much as the typical one, and up to so much more.
 const HOST_SPREAD: f64 = 6.0;
+const HOST_LEAD: f64 = 0.9;
 
 /// Marks and discounts them.
 pub(crate) fn discount(all: &mut [Evidence<'_>], change: Option<&Change>) {
@@ -25,6 +29,19 @@ pub(crate) fn discount(all: &mut [Evidence<'_>], change: Option<&Change>) {
         .filter(|one| one.kind != FindingType::QueueTime && one.values[0] >= LEAST_WITNESS_TIME);
     let mut witnesses = Vec::from_iter(witnesses.filter_map(|one| Some((one.mean_shift?, one))));
     witnesses.cold_sort_by(|a, b| a.0.total_cmp(&b.0));
+    // If the work of only one among several services has slowed, that service is short of CPU, and not the host.
+    let services = |least: f64| {
+        BTreeSet::from_iter(
+            witnesses
+                .iter()
+                .filter(|(shift, one)| *shift >= least && one.peer.is_empty())
+                .map(|(_, one)| one.blamed),
+        )
+        .len()
+    };
+    if services(LEAST_SHIFT) < services(f64::MIN).min(2) {
+        witnesses.clear();
+    }
     let is_noise = Vec::from_iter(
         all.iter()
             .map(|one| is_pause(one, change) || one.is_shifted() && is_busy_host(one, &witnesses)),
@@ -62,7 +79,8 @@ fn is_busy_host(finding: &Evidence<'_>, witnesses: &[(f64, &Evidence<'_>)]) -> b
             .step_by(1 + witnesses.len() / 256)
             .filter(|(_, other)| is_unrelated(other)),
     );
-    others.len() >= LEAST_WITNESSES && shift < HOST_SPREAD * others[others.len() / 2].0
+    let typical = others.get(others.len() / 2).map_or(0.0, |median| median.0);
+    others.len() >= LEAST_WITNESSES && shift < (HOST_SPREAD * typical).min(typical + HOST_LEAD)
 }
 
 /// Returns whether a pause or a burst, too short for the timeline, could have made a finding.

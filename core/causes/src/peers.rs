@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use vivace_semconv::is_ambiguous_name;
 
-use crate::harm::FAILED_REQUEST;
-use crate::summary::{Group, Key, Operation, Role, Summary, Table};
+use crate::harm::{FAILED_REQUEST, NOISE_TIME};
+use crate::summary::{Group, Key, Operation, PRODUCER, Role, Summary, Table};
 use crate::sums::{Sum, Totals, ratio};
 
 /// Stands between a host and its port in a summary. A colon could be part of a name, as in `bull:7`.
@@ -35,6 +35,7 @@ pub(crate) fn regroup(summaries: [&Summary; 2]) -> Option<[Summary; 2]> {
     }
     let mut replacements = with_needed_ports(&groups);
     drop_scheduled_waits(&groups, &mut replacements);
+    blame_shared_databases(&groups, &mut replacements);
     join_many_peers(&groups, &mut replacements);
     replacements.retain(|group, replacement| replacement.as_ref() != Some(group));
     (!replacements.is_empty()).then(|| {
@@ -106,6 +107,23 @@ fn with_needed_ports<'s>(groups: &PeerGroups<'s>) -> Replacements<'s> {
 
 /// In a queue without partitions, a backlog holds up all messages. Round waits of only some are jobs that were scheduled ahead.
 fn drop_scheduled_waits(groups: &PeerGroups<'_>, replacements: &mut Replacements<'_>) {
+    // Messages that ask for a delay show a backlog only if all messages do.
+    for (&own, replacement) in replacements
+        .iter_mut()
+        .filter(|(group, _)| group.role == Role::Scheduled && group.operation.kind != PRODUCER)
+    {
+        let has_others = groups.contains_key(&Group {
+            role: Role::Queue,
+            ..own.clone()
+        });
+        *replacement = replacement
+            .take()
+            .filter(|_| !has_others)
+            .map(|group| Group {
+                role: Role::Queue,
+                ..group
+            });
+    }
     for (&group, replacement) in replacements
         .iter_mut()
         .filter(|(group, _)| group.role == Role::RoundWait)
@@ -127,16 +145,56 @@ fn drop_scheduled_waits(groups: &PeerGroups<'_>, replacements: &mut Replacements
     }
 }
 
+/// If several services cannot get a connection to one database, their pools are not at fault.
+fn blame_shared_databases(groups: &PeerGroups<'_>, replacements: &mut Replacements<'_>) {
+    let mut waiting: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    for (group, sides) in groups
+        .iter()
+        .filter(|(group, _)| group.role == Role::Pool && !group.peer.is_empty())
+    {
+        if ratio(sides[1].time, sides[1].calls)
+            > 2.0 * ratio(sides[0].time, sides[0].calls) + NOISE_TIME
+        {
+            waiting
+                .entry(&group.peer)
+                .or_default()
+                .insert(&group.operation.service);
+        }
+    }
+    for (own, replacement) in replacements {
+        if let Some(group) = replacement
+            && own.role == Role::Pool
+            && waiting
+                .get(&*own.peer)
+                .is_some_and(|services| services.len() > 1)
+        {
+            group.role = Role::External;
+        }
+    }
+}
+
 /// Each of many peers, such as a database for each customer, has too few calls for a test, and would be an arbitrary cause.
 fn join_many_peers(groups: &PeerGroups<'_>, replacements: &mut Replacements<'_>) {
     let mut operations: BTreeMap<(Operation, Role), Vec<_>> = BTreeMap::new();
+    let mut consumers: BTreeMap<(&str, &str), usize> = BTreeMap::new();
+    for group in groups.keys().filter(|group| group.role == Role::Queue) {
+        *consumers
+            .entry((&group.operation.service, &group.peer))
+            .or_default() += 1;
+    }
     for (sides, group) in groups.values().zip(replacements.values_mut()) {
         if let Some(group) = group
             .as_mut()
             .filter(|group| !group.peer.is_empty() && group.role != Role::Request)
         {
-            // Spans are often named after their queue or database.
-            let name = group.operation.name.replace(&*group.peer, "*").into();
+            // Spans are often named after their queue or database, also where a template or the broker stands for that.
+            let has_many_names = group.role == Role::Queue
+                && consumers.get(&(&*group.operation.service, &*group.peer)) > Some(&MANY_PEERS);
+            let name = if has_many_names {
+                "*".into()
+            } else {
+                group.operation.name.replace(&*group.peer, "*").into()
+            };
             operations
                 .entry((
                     Operation {
@@ -167,6 +225,16 @@ fn join_many_peers(groups: &PeerGroups<'_>, replacements: &mut Replacements<'_>)
             ]
             .map(|added| added.max(0.0) * after.calls as f64)
         };
+        // More calls to peers that were always slow are another mix, which only separate comparisons leave out.
+        let [mut alike, mut together] = [0.0; 2];
+        for (_, [before, after]) in &peers {
+            let added = |before: &Totals| (cost(after) - cost(before)) * after.calls as f64;
+            alike += added(if before.calls > 0 { before } else { &usual });
+            together += added(&usual);
+        }
+        if together > 0.0 && alike < together / 2.0 {
+            continue;
+        }
         let all = [0, 1].map(|measure| {
             peers
                 .iter()
@@ -208,6 +276,7 @@ fn common_name(names: &BTreeSet<&str>, role: Role) -> Box<str> {
             .all(|name| name[prefix.len()..].ends_with(suffix))
     });
     match (prefix, suffix, role) {
+        _ if names.len() == 1 => first.into(),
         ("", None, Role::Queue) => format!("{} queues", names.len()).into(),
         ("", None, _) => format!("{} peers", names.len()).into(),
         _ => format!("{prefix}*{}", suffix.unwrap_or_default()).into(),

@@ -155,6 +155,17 @@ pub(crate) fn services<'e, 's>(
         };
         one.shift * one.certainty * relevance(one.impact, largest)
     };
+    // Beside one slow call, a millisecond on the others does not make a slow network.
+    let calls = all.iter().filter(|one| {
+        one.is_notable()
+            && !one.peer.is_empty()
+            && matches!(one.kind, FindingType::SelfTime | FindingType::CallGap)
+    });
+    let least_delay = calls
+        .map(|one| one.values[1] - one.values[0])
+        .fold(0.0, f64::max)
+        .min(SLOW_QUERY)
+        / 10.0;
     let mut services: BTreeMap<&'s str, Service<'e, 's>> = BTreeMap::new();
     let mut edges: BTreeMap<(&'s str, &'s str), Edge> = BTreeMap::new();
     for one in all {
@@ -167,6 +178,7 @@ pub(crate) fn services<'e, 's>(
             | Role::Queue
             | Role::Pool
             | Role::RoundWait
+            | Role::Scheduled
             | Role::Request
             | Role::Backoff => {
                 blamed.own = blamed.own.max(strength(one));
@@ -181,7 +193,8 @@ pub(crate) fn services<'e, 's>(
         edge.shifts += one.shift * one.calls;
         edge.calls += one.calls;
         edge.impact += if one.shift > 0.0 { one.impact } else { 0.0 };
-        edge.is_shifted |= one.is_shifted() && !one.is_noise;
+        edge.is_shifted |=
+            one.is_shifted() && !one.is_noise && one.values[1] - one.values[0] >= least_delay;
         edge.is_external |= role == Role::External && one.is_shifted();
         if caller != one.blamed && one.is_notable() {
             services.entry(caller).or_default().evidence.push(one);

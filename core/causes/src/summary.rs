@@ -74,6 +74,8 @@ pub(crate) enum Role {
     Pool,
     /// Like `Queue`, for a wait of whole minutes, which may have been asked for.
     RoundWait,
+    /// Like `Queue`, for a message whose attributes ask for a delay. Also a second observation of its producer, without a time.
+    Scheduled,
     /// A second observation of a root or a consumer: its duration, and whether it has failed.
     Request,
     /// A second observation of a retry: the pause before it.
@@ -104,7 +106,7 @@ impl Group {
     pub fn is_second_observation(&self) -> bool {
         matches!(
             self.role,
-            Role::Queue | Role::RoundWait | Role::Request | Role::Backoff
+            Role::Queue | Role::RoundWait | Role::Scheduled | Role::Request | Role::Backoff
         ) || self.is(FOREGROUND)
     }
 

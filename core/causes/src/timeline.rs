@@ -152,12 +152,26 @@ impl Timeline {
             self.name_bytes += bytes;
             Vec::new()
         });
-        self.cells -= known.len();
-        known.extend(
-            cells
-                .iter()
-                .map(|(interval, moments)| (interval >> shift, *moments)),
-        );
+        // Most intervals are known after the first few jobs, and cells mostly ascend.
+        let (sorted, mut at) = (known.len(), 0);
+        for (interval, moments) in cells.iter().map(|cell| (cell.0 >> shift, &cell.1)) {
+            if known.get(at).is_none_or(|cell| cell.0 != interval) {
+                at = known[..sorted].partition_point(|cell| cell.0 < interval);
+            }
+            match known.get_mut(at).filter(|cell| cell.0 == interval) {
+                Some(cell) => cell.1.add(moments),
+                None => {
+                    if known.len() == sorted {
+                        known.reserve_exact(cells.len());
+                    }
+                    known.push((interval, *moments));
+                }
+            }
+            at += 1;
+        }
+        if known.len() == sorted {
+            return;
+        }
         known.sort_by_key(|(interval, _)| *interval);
         known.dedup_by(|later, first| {
             let is_same = later.0 == first.0;
@@ -167,7 +181,7 @@ impl Timeline {
             is_same
         });
         known.shrink_to_fit();
-        self.cells += known.len();
+        self.cells += known.len() - sorted;
     }
 
     /// Has to follow `add`.

@@ -56,7 +56,9 @@ pub const MESSAGING_PARTITION: [&str; 3] = [
     "messaging.kafka.partition",
 ];
 /// A delay, or a time, that the sender has asked for. 0 means none.
-pub const MESSAGING_SCHEDULE: [&str; 6] = [
+pub const MESSAGING_SCHEDULE: [&str; 8] = [
+    "messaging.active_job.scheduled_at",
+    "oban.job.scheduled_at",
     "celery.countdown",
     "celery.eta",
     "messaging.bullmq.job.delay",

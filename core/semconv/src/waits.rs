@@ -14,7 +14,7 @@ pub const CONNECT_NAMES: [&str; 6] = [
 ];
 
 /// The names of spans that wait for a connection of a pool. A leading `*` stands for any text. The conventions have no attribute for it.
-pub const POOL_WAIT_PATTERNS: [&str; 9] = [
+pub const POOL_WAIT_PATTERNS: [&str; 10] = [
     "*pool.connect",
     "*pool.acquire",
     "*Pool.acquire",
@@ -23,11 +23,12 @@ pub const POOL_WAIT_PATTERNS: [&str; 9] = [
     "*.getConnection",
     "*acquireConnection",
     "prisma:engine:connection",
+    "connection-acquire",
     "connect",
 ];
 
-/// Commands of Redis, and calls of cloud SDKs, that block until a message arrives.
-const BLOCKING_COMMANDS: [&str; 13] = [
+/// Commands of Redis that block until a message arrives.
+const BLOCKING_COMMANDS: [&str; 10] = [
     "BLPOP",
     "BRPOP",
     "BRPOPLPUSH",
@@ -38,9 +39,18 @@ const BLOCKING_COMMANDS: [&str; 13] = [
     "BZMPOP",
     "XREAD",
     "XREADGROUP",
+];
+/// How the names of other such spans end.
+const POLL_SUFFIXES: [&str; 9] = [
+    " receive",
     "ReceiveMessage",
-    "Pull",
-    "StreamingPull",
+    "receiveMessages",
+    "Receiver.Receive",
+    "Subscriber/Pull",
+    "Subscriber/StreamingPull",
+    "PollActivityTaskQueue",
+    "PollWorkflowTaskQueue",
+    " recv",
 ];
 
 /// Returns whether a span's name matches one of [`POOL_WAIT_PATTERNS`].
@@ -55,18 +65,14 @@ pub fn is_pool_wait_name(name: &str) -> bool {
 
 /// Returns whether the name of a client or consumer span says that it fetches messages, as `receive orders` and `BRPOP` do.
 pub fn is_poll_name(name: &str) -> bool {
-    let ends = [
-        name.split(' ').next(),
-        name.rsplit([' ', '.', '-']).next(),
-        name.rsplit_once("Subscriber/").map(|parts| parts.1),
-    ];
-    let is_poll = |word: &str| {
-        RECEIVE_OPERATIONS
+    let first = name.split(' ').next().unwrap_or_default();
+    let command = first.rsplit(['.', '-']).next().unwrap_or_default();
+    // Older conventions put the operation last, after a queue that may have any name.
+    (RECEIVE_OPERATIONS.contains(&first) || first == "recv") && !name.ends_with(" process")
+        || BLOCKING_COMMANDS
             .iter()
-            .chain(&BLOCKING_COMMANDS)
-            .any(|known| word.eq_ignore_ascii_case(known))
-    };
-    ends.into_iter().flatten().any(is_poll)
+            .any(|known| command.eq_ignore_ascii_case(known))
+        || POLL_SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
 }
 
 /// Returns whether a span can be the arrival of a message that its parent has sent.
@@ -111,7 +117,16 @@ mod tests {
         ] {
             assert!(is_pool_wait_name(name) && !is_poll_name(name), "{name}");
         }
-        for name in ["GET /poll", "process orders", "pg.connect", "RPOP", ""] {
+        for name in [
+            "GET /poll",
+            "git pull",
+            "SELECT shop.poll",
+            "poll process",
+            "process orders",
+            "pg.connect",
+            "RPOP",
+            "",
+        ] {
             assert!(!is_poll_name(name) && !is_pool_wait_name(name), "{name}");
         }
     }

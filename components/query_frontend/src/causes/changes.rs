@@ -75,9 +75,9 @@ impl Analysis<'_> {
         let (mut confirmed, mut unexplained) = (None, None);
         for at in searched.changes.candidates(nearest) {
             let change = searched.changes.0[at].clone();
-            let (sides, is_major) = (
+            let (sides, needs_explanation) = (
                 self.sides_of(&change, &searched).await?,
-                change.is_clear && !change.report.minor,
+                change.is_clear && (!change.report.minor || change.report.ended_at.is_none()),
             );
             let ranking = self.rank(&sides, Some(change)).await?;
             let is_final = searched.changes.confirm(at, &ranking.report);
@@ -85,7 +85,7 @@ impl Analysis<'_> {
                 Status::Changed if is_final || confirmed.is_none() => {
                     confirmed = Some((at, ranking, sides))
                 }
-                Status::Unchanged if is_major && unexplained.is_none() => {
+                Status::Unchanged if needs_explanation && unexplained.is_none() => {
                     unexplained = Some(ranking)
                 }
                 _ => {}

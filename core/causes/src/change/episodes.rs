@@ -3,6 +3,7 @@
 use vivace_sort::ColdSort;
 
 use super::search::Sign;
+use super::tails::CERTAIN_EVIDENCE;
 use super::{Coverage, Period, Signal};
 use crate::harm::{NOISE_TIME, PAUSE_TIME, Severity};
 use crate::limits::PERIODS;
@@ -57,9 +58,9 @@ impl<'t> Episode<'t> {
     }
 
     pub fn is_certain(&self) -> bool {
-        self.signs
-            .iter()
-            .any(|sign| sign.likelihood >= CERTAIN_LIKELIHOOD)
+        self.signs.iter().any(|sign| {
+            sign.likelihood >= CERTAIN_LIKELIHOOD || sign.rise.evidence >= CERTAIN_EVIDENCE
+        })
     }
 
     /// Returns whether the own work of several services has slowed, as on a busy host.
@@ -77,7 +78,11 @@ impl<'t> Episode<'t> {
     }
 
     pub fn is_faint(&self) -> bool {
-        self.lead().rise.shift() < FAINT_SHIFT
+        let lead = self.lead();
+        // A thin tail hardly moves the logarithms.
+        lead.rise.shift() < FAINT_SHIFT
+            && (lead.rise.signal == Signal::Errors
+                || lead.added < lead.track.mean_value(lead.rise.signal, lead.rise.sides[0]))
     }
 
     /// Returns an estimate, which a ranking replaces.

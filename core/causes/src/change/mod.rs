@@ -1,6 +1,7 @@
 //! Finds the changes in the timelines of a range, and the order in which they matter.
 
 mod deploys;
+mod early_outage;
 mod episodes;
 mod report;
 mod rises;
@@ -8,6 +9,7 @@ mod search;
 mod segments;
 mod sides;
 mod silence;
+mod tails;
 mod track;
 
 use std::cmp::Reverse;
@@ -16,6 +18,7 @@ use std::collections::BTreeSet;
 use vivace_sort::ColdSort;
 
 pub use self::deploys::Deploy;
+use self::early_outage::RequestTracks;
 use self::episodes::Episode;
 pub use self::report::{ChangeReport, Signal};
 use self::search::Sign;
@@ -112,6 +115,7 @@ pub struct Changes(pub Vec<Change>);
 /// The timelines of a range, with their episodes.
 struct Searched<'t> {
     timelines: &'t [(Summary, Coverage)],
+    requests: RequestTracks,
     data: Period,
     episodes: Vec<Episode<'t>>,
 }
@@ -146,6 +150,7 @@ pub fn find_changes(timelines: &[(Summary, Coverage)]) -> Changes {
     let searched = Searched {
         timelines,
         data,
+        requests: RequestTracks::new(&timelines[0].0.timeline, data),
         episodes: episodes::group(search::clear_signs(timelines, data)),
     };
     let mut newest_first = Vec::from_iter(&searched.episodes);
@@ -228,12 +233,23 @@ impl Searched<'_> {
             kind: operation.kind & !(OWN_TIME | QUEUE_TIME),
             ..Operation::clone(operation)
         };
-        let sides = sides::choose(episode, period, &self.episodes, self.data);
+        let sides = sides::choose(
+            episode,
+            period,
+            &self.episodes,
+            self.requests.early_outage(period.start),
+            self.data,
+        );
         let (shown, totals) = match durations {
             Some(whole) => (
                 whole,
                 sides.each_ref().map(|side| whole.during(&side.periods)),
             ),
+            None if sides[0].extent().start > self.data.start
+                && track.during(&sides[0].periods).traces >= 1.0 =>
+            {
+                (track, [track.during(&sides[0].periods), rise.sides[1]])
+            }
             None => (track, rise.sides),
         };
         let [baseline, observed] = totals.map(|side| shown.value(rise.signal, side));

@@ -45,7 +45,7 @@ impl Rise {
     }
 
     /// Returns by how much some traces are above its baseline.
-    fn excess(&self, totals: Totals) -> f64 {
+    pub fn excess(&self, totals: Totals) -> f64 {
         totals.level(self.signal) - self.sides[0].level(self.signal)
     }
 
@@ -270,14 +270,15 @@ impl Track {
     /// their late spans have not been exported yet.
     fn is_still_arriving(&self, rise: &Rise, now: u64) -> bool {
         let later_half = rise.stretch.start.midpoint(rise.stretch.end)..rise.stretch.end;
-        let delay = u64::from(self.longest[later_half].iter().copied().max().unwrap_or(0));
+        let longest = |at: usize| u64::from(self.longest_millis[at] / 1000);
+        let delay = later_half.map(longest).max().unwrap_or(0);
         let late = (rise.stretch.start..self.len()).filter(|at| {
-            2 * u64::from(self.longest[*at]) > delay
+            2 * longest(*at) > delay
                 && self.seconds[*at] <= self.seconds[rise.stretch.end - 1] + delay
         });
         let gap = self.duration(rise.stretch.clone()) / late.clone().count().max(1) as u64;
         let last_end = late
-            .map(|at| self.seconds[at] + self.width + u64::from(self.longest[at]))
+            .map(|at| self.seconds[at] + self.width + longest(at))
             .max();
         last_end.is_some_and(|end| end + delay.min(5 * gap + self.least_seconds / 3) >= now)
     }

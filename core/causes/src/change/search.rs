@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use super::rises::Rise;
 use super::track::Track;
-use super::{Coverage, Period, Signal};
+use super::{Coverage, Period, Signal, silence, tails};
 use crate::database::ServicesWithRequests;
 use crate::harm::{FAILED_REQUEST, HANDLED_ERROR, QUEUE_WEIGHT, Severity, missing_answer};
 use crate::limits::MIN_TRACES;
@@ -232,19 +232,39 @@ pub(super) fn clear_signs(timelines: &[(Summary, Coverage)], data: Period) -> Ve
                 ..operation.clone()
             }) && operation.kind & OWN_TIME == 0;
             let track = track_of(series, timeline, data);
-            for &signal in track.signals(operation.kind) {
-                tests += track.tests();
+            // A tail has further conditions, so it does not count as another test.
+            tests += track.tests() * track.signals(operation.kind).len() as f64;
+            let search = |track: &Rc<Track>, signal: Signal| {
                 let rises = track
                     .rises(signal)
                     .into_iter()
                     .filter(|rise| p_value(rise.evidence) * tests < FALSE_ALARMS);
-                let durations = LazyCell::new(|| durations_of(operation, &all, timeline, data));
-                signs.extend(rises.map(|rise| Sign {
-                    durations: durations.clone(),
-                    has_calls: has_calls && signal == Signal::Latency,
-                    ..Sign::new(operation, *coverage, Rc::clone(&track), rise, data)
-                }));
+                Vec::from_iter(
+                    rises.map(|rise| Sign::new(operation, *coverage, Rc::clone(track), rise, data)),
+                )
+            };
+            let mut own = Vec::from_iter(
+                track
+                    .signals(operation.kind)
+                    .iter()
+                    .flat_map(|&signal| search(&track, signal)),
+            );
+            if operation.kind & QUEUE_TIME == 0
+                && let Some(slow) = tails::slow_spans(&track)
+            {
+                for tail in search(&Rc::new(slow), Signal::Errors)
+                    .into_iter()
+                    .filter_map(|sign| tails::as_latency(sign, &track))
+                {
+                    tails::merge(&mut own, tail);
+                }
             }
+            let durations = LazyCell::new(|| durations_of(operation, &all, timeline, data));
+            signs.extend(own.into_iter().map(|sign| Sign {
+                durations: durations.clone(),
+                has_calls: has_calls && sign.rise.signal == Signal::Latency,
+                ..sign
+            }));
         }
     }
     // The many spans of one slow trace look like a brief change.
@@ -252,7 +272,7 @@ pub(super) fn clear_signs(timelines: &[(Summary, Coverage)], data: Period) -> Ve
         p_value(sign.rise.evidence) * tests < FALSE_ALARMS
             && !(sign.is_brief && matches!(sign.coverage, Coverage::Spans { .. }))
     });
-    signs.extend(super::silence::signs(
+    signs.extend(silence::signs(
         &timelines[0].0.timeline,
         timelines[0].1,
         data,

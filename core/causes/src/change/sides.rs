@@ -105,6 +105,7 @@ pub(super) fn choose(
     episode: &Episode<'_>,
     period: Period,
     all: &[Episode<'_>],
+    early_outage: Option<Period>,
     data: Period,
 ) -> [Side; 2] {
     let lead = episode.lead();
@@ -139,6 +140,9 @@ pub(super) fn choose(
             },
             least_seconds(data).max((needed / per_second) as u64),
         );
+        if let Some(outage) = early_outage {
+            side.exclude(outage, least);
+        }
         for (_, other) in &others {
             let (times, margin) = (
                 other.period(),

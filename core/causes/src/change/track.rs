@@ -81,6 +81,7 @@ impl Sub for Totals {
 }
 
 /// One operation over time. A stretch is a range of its intervals that have spans.
+#[derive(Clone)]
 pub(super) struct Track {
     /// When each begins.
     pub seconds: Vec<u64>,
@@ -92,8 +93,8 @@ pub(super) struct Track {
     offset: f64,
     /// The same for the seconds themselves. 0 in the dialects of earlier releases.
     mean_seconds: f64,
-    /// The seconds of the longest observation in each interval.
-    pub longest: Vec<u32>,
+    /// The longest observation in each interval.
+    pub longest_millis: Vec<u32>,
 }
 
 impl Track {
@@ -122,7 +123,7 @@ impl Track {
                     failed_requests: f64::from(one.harm.failed_requests) / UNIT,
                     seconds: one.harm.micros as f64 / UNIT / 1e6 - usual * weight,
                 };
-                (interval << shift, totals, one.harm.longest_millis / 1000)
+                (interval << shift, totals, one.harm.longest_millis)
             }));
         }
         cells.sort_by_key(|(second, ..)| *second);
@@ -142,8 +143,18 @@ impl Track {
             least_seconds,
             offset,
             mean_seconds,
-            longest,
+            longest_millis: longest,
         }
+    }
+
+    /// Returns a copy with another error ratio in each interval.
+    pub fn with_error_ratios(&self, ratio: impl Fn(usize, Totals) -> f64) -> Self {
+        let mut copy = self.clone();
+        for at in 0..self.len() {
+            let totals = self.of(at..at + 1);
+            copy.sums[at + 1].failed = copy.sums[at].failed + ratio(at, totals) * totals.weight;
+        }
+        copy
     }
 
     pub fn len(&self) -> usize {

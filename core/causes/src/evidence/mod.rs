@@ -2,6 +2,7 @@
 
 mod counts;
 mod errors;
+mod moved_calls;
 mod new_calls;
 mod remainder;
 pub(crate) mod silence;
@@ -47,7 +48,7 @@ pub(crate) struct Evidence<'s> {
     pub shift: f64,
     /// For times: the difference of the mean logarithms, which may be negative.
     pub mean_shift: Option<f64>,
-    /// A busy host, a pause or a burst could explain it.
+    /// Something harmless could explain it, such as a busy host or a pause.
     pub is_noise: bool,
     /// Nanoseconds of a span, calls of a request, or the share of errors.
     pub values: [f64; 2],
@@ -119,7 +120,9 @@ impl<'s> Evidence<'s> {
             }
             Role::External => (FindingType::SelfTime, &group.peer),
             Role::Call | Role::Outlasted => (FindingType::CallGap, &group.peer),
-            Role::Queue | Role::RoundWait => (FindingType::QueueTime, &group.peer),
+            Role::Queue | Role::RoundWait | Role::Scheduled => {
+                (FindingType::QueueTime, &group.peer)
+            }
         };
         Self {
             detail: (group.role == Role::Pool).then_some(FindingDetail::ConnectionPool),
@@ -172,6 +175,7 @@ pub(crate) fn gather<'s>(compared: &Compared<'s>) -> [Vec<Evidence<'s>>; 2] {
                 .filter_map(|rows| time(compared, rows, prior)),
         )
     });
+    all.extend(moved_calls::gather(compared, prior));
     note_what_is_felt(compared, &requests, &mut all);
     all.extend(new_calls::gather(compared, prior));
     all.extend(errors::gather(compared));

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use vivace_semconv::is_ambiguous_name;
+
 use super::Evidence;
 use crate::change::Change;
 use crate::harm::missing_answer;
 use crate::report::{FindingDetail, FindingType};
 use crate::statistics::Events;
-use crate::summary::{CLIENT, CONSUMER, Operation, PRODUCER, Role, SERVER, Summary};
+use crate::summary::{CLIENT, CONSUMER, Group, Operation, PRODUCER, Role, SERVER, Summary};
 use crate::sums::{Sum as _, Timing, Totals, ratio};
 
 /// A service is silent if it has at most this share of its usual answers.
@@ -21,6 +23,10 @@ const LONG_WAIT: f64 = 30e9;
 #[derive(Default)]
 struct Caller<'s> {
     spans: [Timing; 2],
+    /// The weight of the messages that are not due yet.
+    scheduled: [f64; 2],
+    /// What its unanswered observed calls name as their peers.
+    peers: Vec<&'s str>,
     /// By service, with one of its operations.
     answers: BTreeMap<&'s str, (&'s Operation, [f64; 2])>,
 }
@@ -31,6 +37,16 @@ impl<'s> Caller<'s> {
             .entry(&handler.service)
             .or_insert((handler, [0.0; 2]))
             .1[side] += weight as f64;
+    }
+
+    fn add_spans(&mut self, group: &'s Group, side: usize, timing: &Timing) {
+        match group.role {
+            Role::Scheduled => self.scheduled[side] += timing.totals.calls as f64,
+            _ => self.spans[side].add(timing),
+        }
+        if side == 1 && matches!(group.role, Role::Own | Role::External) {
+            self.peers.push(group.called());
+        }
     }
 
     fn calls(&self) -> [f64; 2] {
@@ -95,7 +111,7 @@ fn callers(summaries: [&Summary; 2]) -> BTreeMap<(&Operation, Option<&Operation>
         for ((group, stratum), timing) in summary
             .timings
             .iter()
-            .filter(|(key, _)| !key.0.is_second_observation())
+            .filter(|(key, _)| !key.0.is_second_observation() || key.0.role == Role::Scheduled)
         {
             let of_queue = producers
                 .get(&*group.peer)
@@ -107,7 +123,7 @@ fn callers(summaries: [&Summary; 2]) -> BTreeMap<(&Operation, Option<&Operation>
             {
                 callers
                     .entry(key)
-                    .and_modify(|caller| caller.spans[side].add(timing));
+                    .and_modify(|caller| caller.add_spans(group, side, timing));
             }
         }
     }
@@ -133,20 +149,20 @@ pub(crate) fn gather<'s>(
             }
         }
     }
-    let mut waits: BTreeMap<&Operation, Totals> = BTreeMap::new();
+    let mut waits: BTreeMap<&str, Totals> = BTreeMap::new();
     for ((group, _), timing) in summaries[0]
         .timings
         .iter()
         .filter(|(key, _)| key.0.role == Role::Queue)
     {
         waits
-            .entry(&group.operation)
+            .entry(&group.operation.service)
             .or_default()
             .add(&timing.totals);
     }
     let is_prompt = |consumer: &Operation| {
         waits
-            .get(consumer)
+            .get(&*consumer.service)
             .is_some_and(|waits| ratio(waits.time, waits.calls) < LONG_WAIT)
     };
     let mut silent: BTreeMap<&str, Evidence<'_>> = BTreeMap::new();
@@ -172,7 +188,14 @@ pub(crate) fn gather<'s>(
                 && root.is_some()
                 && handler.kind == CONSUMER
                 && !is_prompt(handler);
+            // It may only have stopped to continue the traces of its callers.
+            let own_traces = requests
+                .get(&Some(handler))
+                .filter(|_| root.is_some())
+                .map_or(0.0, |own| own[1] - own[0] * growth);
+            let newly_scheduled = caller.scheduled[1] - caller.scheduled[0] * growth;
             if may_be_waiting
+                || own_traces.max(newly_scheduled) >= expected / 2.0
                 || answers[1] >= SILENT_SHARE * expected
                 || unanswered(1) - unanswered(0) * growth < expected / 2.0
             {
@@ -194,6 +217,12 @@ pub(crate) fn gather<'s>(
                 is_relevant: true,
                 ..Evidence::new(FindingType::CallCount, handler)
             });
+            // Calls that succeed at a host of another name may have moved there.
+            known.is_noise = handler.kind == SERVER
+                && !caller
+                    .peers
+                    .iter()
+                    .any(|peer| peer.contains(service) || is_ambiguous_name(peer));
             known.impact += missing_answer(handler) * (expected - answers[1]) / requests[&None][1];
             if events.z() >= known.z {
                 (known.z, known.cautious_z, known.values) = (events.z(), events.z(), values);

@@ -240,6 +240,9 @@ impl Recorder {
         } else if let Some(wait) = wait {
             observe_again(wait.role, wait.queue, wait.nanos, false);
         }
+        if span.is_scheduled && span.kind == PRODUCER {
+            observe_again(Role::Scheduled, Name::default(), 0, false);
+        }
         if is_current && (is_root || span.kind == CONSUMER) {
             // A consumer that begins its own trace is matched with its producers by the queue.
             let queue = if is_root && span.kind == CONSUMER {

@@ -29,6 +29,12 @@ impl<K: Copy + Eq + Hash, V: Default> Rows<K, V> {
         (number, &mut self.rows[number as usize].1)
     }
 
+    /// It keeps its memory.
+    pub fn clear(&mut self) {
+        self.numbers.clear();
+        self.rows.clear();
+    }
+
     pub fn memory_bytes(&self) -> usize {
         self.numbers.capacity() * size_of::<(K, u32)>() + self.rows.capacity() * size_of::<(K, V)>()
     }

@@ -2,6 +2,7 @@
 
 use foldhash::{HashMap, HashSet};
 
+use super::rows::Rows;
 use super::waits::{QueueWait, SpanPurpose};
 use super::{Name, Parent, Recorder, Span};
 use crate::database::root_operation;
@@ -22,13 +23,15 @@ const WEIGHT: f64 = 65_536.0;
 #[derive(Default)]
 pub(super) struct OpenTimeline {
     /// By operation, root operation and interval.
-    cells: HashMap<(u32, u32, u64), Moments>,
+    cells: Rows<(u32, u32, u64), Moments>,
     /// By service, version and period.
     versions: HashMap<(Name, Name, u8), Earliest>,
     /// Of the current trace: operations, positions and nanoseconds.
     spans: Vec<(u32, usize, u64)>,
     /// The last service and version that were noted, with a second that is not before their earliest.
     last_version: Option<((Name, Name, u8), u64)>,
+    /// That of the last single span.
+    last_operation: u32,
     /// The internal operations that are no roots.
     pub internal: HashSet<u32>,
     /// By position.
@@ -76,7 +79,7 @@ impl OpenTimeline {
         failed: u64,
         harm: HarmSums,
     ) {
-        self.cells.entry(cell).or_default().add(&Moments {
+        self.cells.row(cell).1.add(&Moments {
             traces: 1,
             weight,
             weight_squares: weight * weight,
@@ -132,7 +135,7 @@ impl OpenTimeline {
     }
 
     pub fn memory_bytes(&self) -> usize {
-        self.cells.capacity() * size_of::<((u32, u32, u64), Moments)>()
+        self.cells.memory_bytes()
             + self.versions.capacity() * size_of::<((Name, Name, u8), Earliest)>()
     }
 
@@ -142,17 +145,31 @@ impl OpenTimeline {
         text: impl Fn(Name) -> Box<str>,
         operation: impl Fn(u32) -> Operation,
     ) {
-        let mut cells: Vec<_> = self.cells.drain().collect();
-        cells.sort_unstable_by_key(|(key, _)| *key);
-        let shift = timeline.shift();
-        for cells in cells.chunk_by(|a, b| (a.0.0, a.0.1) == (b.0.0, b.0.1)) {
-            let series = (operation(cells[0].0.0), operation(cells[0].0.1));
-            let cells: Vec<_> = cells
-                .iter()
-                .map(|(key, moments)| (key.2, *moments))
-                .collect();
-            timeline.add(series, &cells, shift);
+        // Sorting numbers is much quicker than sorting the cells. The order of intervals only saves time, so their low bits suffice.
+        let rows = &self.cells.rows;
+        let order = (0_u128..)
+            .zip(rows)
+            .map(|(at, &((own, root, interval), _))| {
+                u128::from(own) << 96
+                    | u128::from(root) << 64
+                    | u128::from(interval as u32) << 32
+                    | at
+            });
+        let mut order = Vec::from_iter(order);
+        order.sort_unstable();
+        let (row, mut cells) = (|number: &u128| &rows[*number as u32 as usize], Vec::new());
+        for series in order.chunk_by(|a, b| a >> 64 == b >> 64) {
+            cells.clear();
+            cells.extend(
+                series
+                    .iter()
+                    .map(row)
+                    .map(|(key, moments)| (key.2, *moments)),
+            );
+            let (own, root, _) = row(&series[0]).0;
+            timeline.add((operation(own), operation(root)), &cells, timeline.shift());
         }
+        self.cells.clear();
         timeline.fit();
         self.last_version = None;
         for ((service, version, kind), earliest) in self.versions.drain() {
@@ -195,7 +212,20 @@ impl Recorder {
     /// Records a span on its own, which starts in this Unix second.
     #[inline]
     pub fn add_span_to_timeline(&mut self, second: u64, span: &Span) {
-        let operation = self.operations.row((span.service, span.name, span.kind)).0;
+        // Projections have the spans of an operation in a row.
+        let (key, last) = (
+            (span.service, span.name, span.kind),
+            &mut self.timeline.last_operation,
+        );
+        if self
+            .operations
+            .rows
+            .get(*last as usize)
+            .is_none_or(|row| row.0 != key)
+        {
+            *last = self.operations.row(key).0;
+        }
+        let operation = *last;
         let (interval, weight) = (second >> self.summary.timeline.shift(), weight_of(span));
         let nanos = if self.purpose(span) == SpanPurpose::Poll {
             0
@@ -322,7 +352,7 @@ impl Recorder {
     #[inline]
     fn flush_full_timeline(&mut self) {
         let open = &self.timeline;
-        if open.cells.len() > OPEN_CELLS
+        if open.cells.rows.len() > OPEN_CELLS
             || open.versions.len() + self.operations.rows.len() > OPEN_ROWS
         {
             self.flush();

@@ -10,7 +10,7 @@ use crate::summary::{CLIENT, CONSUMER, PRODUCER, Role, SERVER, SummaryDialect};
 
 const MILLISECOND: u64 = 1_000_000;
 const MINUTE: u64 = 60_000 * MILLISECOND;
-/// A scheduled message arrives within this time of when it is due.
+/// A scheduled message arrives within this time of when it is due, or within a 50th of its delay.
 const SCHEDULE_PRECISION: u64 = 1500 * MILLISECOND;
 /// A wait for a connection that fails sooner is no timeout of the pool: the peer has refused.
 const LEAST_POOL_TIMEOUT: u64 = 100 * MILLISECOND;
@@ -45,7 +45,7 @@ pub(super) struct QueueWait {
 }
 
 impl QueueWait {
-    /// Returns None if the span receives no message from its parent, or one that was scheduled ahead.
+    /// Returns None if the span receives no message from its parent, or one that has arrived when it was scheduled to.
     #[inline]
     pub fn before(spans: &[Span], at: usize, dialect: SummaryDialect) -> Option<Self> {
         let (span, sender) = (&spans[at], &spans[parent_of(spans, at)?]);
@@ -66,17 +66,21 @@ impl QueueWait {
         let is_round = dialect == SummaryDialect::Current
             && !(span.has_partition || sender.has_partition)
             && nanos > MINUTE / 2
-            && (nanos % MINUTE).min(MINUTE - nanos % MINUTE) < SCHEDULE_PRECISION;
+            && (nanos % MINUTE).min(MINUTE - nanos % MINUTE)
+                < (nanos / 50).clamp(SCHEDULE_PRECISION, 5 * SCHEDULE_PRECISION);
         let names = match sender.kind {
             PRODUCER => [sender.peer, span.peer],
             _ => [span.peer, sender.peer],
         };
-        (is_message && !span.is_scheduled && !sender.is_scheduled).then(|| Self {
+        let is_scheduled = span.is_scheduled || sender.is_scheduled;
+        (is_message && !(is_scheduled && is_round)).then(|| Self {
             queue: names
                 .into_iter()
                 .find(|name| *name != Name::default())
                 .unwrap_or(sender.name),
-            role: if is_round {
+            role: if is_scheduled {
+                Role::Scheduled
+            } else if is_round {
                 Role::RoundWait
             } else {
                 Role::Queue
@@ -136,7 +140,7 @@ impl Recorder {
         }
         match parent_of(spans, at).map(|above| &spans[above]) {
             Some(sender) if sender.kind == PRODUCER || sender.service != span.service => {
-                span.start < sender.start
+                span.start.saturating_add(span.duration / 2) < sender.start
             }
             _ => !ancestors(spans, at).any(|above| matches!(spans[above].kind, SERVER | CONSUMER)),
         }

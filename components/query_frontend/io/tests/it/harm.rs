@@ -452,6 +452,96 @@ fn silence_is_a_change_only_while_the_callers_go_on() {
 }
 
 #[test]
+fn a_slow_tail_begins_after_the_noise_before_it_and_has_no_outage_in_its_baseline() {
+    explain(
+        |second| {
+            let price = match second {
+                250..380 => 16,
+                LATE.. if second % 3 == 0 => 200 + below(700),
+                _ => 4,
+            };
+            let stock =
+                step("stock", "GET /stock", SERVER, 5).failing((200..300).contains(&second));
+            vec![
+                request([
+                    call(step("price", "GET /price", SERVER, price)),
+                    call(stock),
+                ])
+                .failing((200..300).contains(&second)),
+            ]
+        },
+        |answer| {
+            assert_cause(answer, "price", "self_time");
+            assert!(
+                answer["changedAt"]
+                    .as_u64()
+                    .unwrap()
+                    .abs_diff(first_second() + LATE)
+                    < 15
+            );
+            assert_eq!(answer["baselineErrorRatio"], 0.0);
+            assert!(
+                answer["message"]
+                    .to_string()
+                    .contains("The most harmful one: The error ratio of stock")
+            );
+        },
+    );
+}
+
+#[test]
+fn look_alikes_of_pools_noise_and_silence_are_told_apart() {
+    explain(
+        |second| {
+            Vec::from(["web", "admin"].map(|service| {
+                let mut connect = database("pg-pool.connect", "db", late(second, 1, 3000));
+                connect.span.resource = vec![("service.name", Text(service))];
+                step(service, "GET /", SERVER, 10).over([connect])
+            }))
+        },
+        |answer| assert_cause(answer, "db", "self_time"),
+    );
+    // The outage at the start is no baseline.
+    explain(
+        |second| {
+            vec![request([
+                call(step(
+                    "stock",
+                    "GET /",
+                    SERVER,
+                    if second < 100 { 2000 } else { 5 },
+                )),
+                database("SELECT", "db", late(second, 3, 40)),
+            ])]
+        },
+        |answer| {
+            assert_cause(answer, "db", "self_time");
+            assert!(answer["baselineDuration"].as_f64() < Some(0.03));
+        },
+    );
+    explain(
+        |second| {
+            late(
+                second,
+                vec![request([send([consume(50)])])],
+                vec![request([send([])]), consume(50)],
+            )
+        },
+        assert_unchanged,
+    );
+    explain(
+        |second| {
+            vec![request([late(
+                second,
+                send([consume(50)]),
+                send([]).with(vec![("celery.countdown", Int(3600))]),
+            )])]
+        },
+        assert_unchanged,
+    );
+}
+
+#[test]
 fn a_busy_host_is_noise_unless_requests_suffer() {
     let busy = |factor: u64| {
         move |second| {
