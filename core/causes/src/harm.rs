@@ -166,6 +166,9 @@ impl Severity {
         let is_harmless = match (is_brief, has_ended) {
             (true, true) => added < PAUSE_TIME,
             _ if is_brief || is_host_busy => added < NOISE_TIME,
+            _ if change.is_none() => {
+                margin > 1.0 && added < 2.0 * MINOR_TIME && of_time == Self::Minor
+            }
             _ => (has_ended || margin > 1.0) && of_time == Self::Minor,
         };
         of_failures.max(if is_harmless { Self::Harmless } else { of_time })

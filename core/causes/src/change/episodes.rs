@@ -82,7 +82,7 @@ impl<'t> Episode<'t> {
         // A thin tail hardly moves the logarithms.
         lead.rise.shift() < FAINT_SHIFT
             && (lead.rise.signal == Signal::Errors
-                || lead.added < lead.track.mean_value(lead.rise.signal, lead.rise.sides[0]))
+                || 2.0 * lead.added < lead.track.mean_value(lead.rise.signal, lead.rise.sides[0]))
     }
 
     /// Returns an estimate, which a ranking replaces.

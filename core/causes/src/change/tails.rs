@@ -52,8 +52,8 @@ pub(super) fn as_latency<'t>(sign: Sign<'t>, track: &Rc<Track>) -> Option<Sign<'
     let mut rise = Rise::new(Signal::Latency, stretch, sign.rise.sides);
     rise.evidence = sign.rise.evidence;
     let added = track.added(&rise);
-    let is_tail =
-        tenths.count() >= LEAST_TENTHS && added > track.mean_value(Signal::Latency, rise.sides[0]);
+    let is_tail = tenths.count() >= LEAST_TENTHS
+        && 2.0 * added > track.mean_value(Signal::Latency, rise.sides[0]);
     is_tail.then(|| Sign {
         track: Rc::clone(track),
         rise,

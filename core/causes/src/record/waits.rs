@@ -6,7 +6,7 @@ use vivace_semconv::{
 
 use super::{Name, Recorder, Span};
 use crate::children::parent_of;
-use crate::summary::{CLIENT, CONSUMER, PRODUCER, Role, SERVER, SummaryDialect};
+use crate::summary::{CLIENT, CONSUMER, INTERNAL, PRODUCER, Role, SERVER, SummaryDialect};
 
 const MILLISECOND: u64 = 1_000_000;
 const MINUTE: u64 = 60_000 * MILLISECOND;
@@ -100,7 +100,7 @@ impl Recorder {
         let of_name = self.purposes.get((span.name.0 as usize).wrapping_sub(1));
         match (of_name, span.kind) {
             _ if self.dialect != SummaryDialect::Current => SpanPurpose::Work,
-            (_, CLIENT | CONSUMER) if span.is_receive => SpanPurpose::Poll,
+            (_, INTERNAL | CLIENT | CONSUMER) if span.is_receive => SpanPurpose::Poll,
             (Some(SpanPurpose::Poll), CLIENT | CONSUMER) => SpanPurpose::Poll,
             (None | Some(SpanPurpose::Poll), _) | (_, SERVER | PRODUCER | CONSUMER) => {
                 SpanPurpose::Work
@@ -134,7 +134,7 @@ impl Recorder {
         let span = &spans[at];
         // Some consumers process their message in the span that receives it.
         if self.purpose(span) != SpanPurpose::Poll
-            || span.kind == CONSUMER && self.nodes[at].awaited > 0
+            || span.kind != CLIENT && self.nodes[at].awaited > 0
         {
             return false;
         }
@@ -155,10 +155,9 @@ impl Recorder {
     ) {
         let mut copy = std::mem::take(&mut self.without_polls);
         copy.clear();
-        if spans
-            .iter()
-            .any(|span| span.kind >= CLIENT && self.purpose(span) == SpanPurpose::Poll)
-        {
+        if spans.iter().any(|span| {
+            (span.kind >= CLIENT || span.is_receive) && self.purpose(span) == SpanPurpose::Poll
+        }) {
             copy.extend(spans);
             self.shorten_idle_polls(spans, &mut copy);
         }

@@ -9,7 +9,7 @@ use vivace_columns::{
 };
 use vivace_query_metrics::adjusted_count;
 use vivace_sampling::operations::mask_ids;
-use vivace_semconv::kind::{CLIENT, CONSUMER, INTERNAL, PRODUCER};
+use vivace_semconv::kind::{CLIENT, CONSUMER, INTERNAL, PRODUCER, SERVER};
 use vivace_semconv::{RESPONSE_WRITER_ATTRIBUTE, RESPONSE_WRITER_NAMES};
 use vivace_traceql::Intrinsic;
 
@@ -222,7 +222,7 @@ impl<'c> SpanReader<'c> {
                 parent: parent_id.checked_sub(1).map_or(Parent::Root, Parent::At),
                 ..self.span(row, recorder)
             };
-            if is_current && span.kind >= CLIENT && self.tree.is_some() {
+            if is_current && span.kind != SERVER && self.tree.is_some() {
                 self.messaging.mark(row, span);
             }
             match span.kind {
