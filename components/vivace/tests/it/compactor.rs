@@ -17,7 +17,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 #[test]
 fn one_process_and_a_compactor_serve_during_their_shutdown_delay() -> Result {
-    let server = Server::with_yaml(&format!("{BLOCKS}shutdown_delay: 1h\n"))?;
+    let server = Server::with_yaml(format!("{BLOCKS}shutdown_delay: 1h\n"))?;
     let compactor = Server::start_with(Options {
         extra_yaml: format!(
             "shards: 1\nshutdown_delay: 1h\nbackend_worker: {{backend_scheduler_addr: '127.0.0.1:{}'}}\n",
