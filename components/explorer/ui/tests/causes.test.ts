@@ -77,9 +77,12 @@ test('a service is compared with the time before its change, and each row leads 
     await texts(page.locator('.results .length').first()).toEqual([expect.stringMatching(/^1\.4\d? s$/)])
     await page.goBack()
   }
+  const unchanged = page.getByRole('button', { name: /more operations$/ })
+  await unchanged.click()
   await path(page).filter({ hasText: '→ cart' }).getByRole('link', { name: 'Example 1' }).click()
   await texts(page.locator('.row.active + .row .label')).toEqual([`${MARKUP} cart`])
   await page.goBack()
+  await unchanged.click()
   await path(page).filter({ hasText: MARKUP }).getByRole('link', { name: 'Baseline' }).click()
   await texts(page.locator('.row.active .label')).toEqual([`${MARKUP} cart`])
 })

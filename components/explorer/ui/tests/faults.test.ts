@@ -80,6 +80,8 @@ test('each change has its own causes, deploy and baseline', async () => {
   const page = await open('causes', START)
   const changes = page.getByRole('list', { name: 'Changes' }).getByRole('link')
   const finding = page.locator('.finding').first()
+  await texts(page.locator('.verdict h2')).toEqual(['Most likely cause: tax'])
+  await changes.filter({ hasText: 'queue time' }).click()
   await texts(page.locator('.verdict h2')).toEqual(['Most likely cause: the queue mail'])
   await texts(changes).toHaveLength(3)
 

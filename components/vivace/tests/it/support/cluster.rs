@@ -552,14 +552,19 @@ storage:
         self.start_again(name)
     }
 
-    /// Restarts a member with a shutdown delay that no test reaches the end of, and tells it to stop.
-    pub fn begin_shutdown_delay(&mut self, name: &str) -> Result {
-        self.configure(name, "shutdown_delay: 1h\n")?;
-        let child = self.member(name)?.child.as_ref().ok_or("it does not run")?;
-        vivace_testkit::signal(child.id(), "TERM")?;
-        self.wait_until("the shutdown delay", || {
-            Ok(self.page(name, "/ready")?.0 == 503)
-        })
+    /// Restarts members with a shutdown delay that no test reaches the end of, and tells them to stop.
+    pub fn begin_shutdown_delay(&mut self, names: &[&str]) -> Result {
+        for name in names {
+            self.configure(name, "shutdown_delay: 1h\n")?;
+        }
+        for name in names {
+            let child = self.member(name)?.child.as_ref().ok_or("it does not run")?;
+            vivace_testkit::signal(child.id(), "TERM")?;
+            self.wait_until("the shutdown delay", || {
+                Ok(self.page(name, "/ready")?.0 == 503)
+            })?;
+        }
+        Ok(())
     }
 
     /// Holds a member: it keeps its connections and says nothing. Or lets it go on.

@@ -26,13 +26,11 @@ fn a_gateway_and_a_metrics_generator_serve_during_their_shutdown_delay() -> Resu
     cluster.add(
         "generator-0",
         "metrics-generator",
-        &prometheus.generator(processors),
+        &prometheus.generator(&format!("multitenancy_enabled: true\n{processors}")),
     )?;
     let distributor = addresses(cluster.face.otlp_http, cluster.face.otlp_grpc);
     let admin = Door::open(&mut cluster, &keys, &format!("distributor: {distributor}"))?;
-    for name in ["gateway", "generator-0"] {
-        cluster.begin_shutdown_delay(name)?;
-    }
+    cluster.begin_shutdown_delay(&["gateway", "generator-0"])?;
     cluster.wait_for_metric(
         "generator-0",
         "tempo_metrics_generator_assigned_partitions",
