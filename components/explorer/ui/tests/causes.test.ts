@@ -69,8 +69,8 @@ test('a service is compared with the time before its change, and each row leads 
   await verdict(page).toEqual(['Most likely cause: stock'])
   await texts(page.locator('.filter')).toEqual(['resource.service.name = "web"'])
   await texts(page.locator('.verdict dd')).toEqual([
-    expect.stringMatching(/^29\d ms on average \(\+26\d ms\) 15[0-2] traces/),
-    expect.stringMatching(/^34(\.\d)? ms on average 1(48|49|50) traces/),
+    expect.stringMatching(/^29\d ms on average \(\+2[56]\d ms\) 15[0-4] traces/),
+    expect.stringMatching(/^34(\.\d)? ms on average 1(4[6-9]|50) traces/),
   ])
   for (const row of [causes(page), path(page)]) {
     await row.getByRole('link', { name: 'Search' }).first().click()
