@@ -14,6 +14,10 @@ const SLOW_FACTOR: f64 = 5.0;
 const SLOW_SECONDS: f64 = 2.0 * NOISE_TIME / SECOND;
 /// A tail shows in so many of ten parts of its time. A few pauses, each with many slow spans, do not.
 const LEAST_TENTHS: usize = 7;
+/// What a tail must add to the mean, as a multiple of it. One that has ended within `LONG_SECONDS` needs the second, since bursts
+/// and pauses lie close together somewhere in many hours.
+const LEAST_GROWTH: [f64; 2] = [0.5, 6.0];
+const LONG_SECONDS: u64 = 600;
 /// If more spans are slow, the logarithms show it better.
 const MOST_SHARE: f64 = 0.6;
 /// A normal deviate that is significant among any number of tracks.
@@ -52,8 +56,10 @@ pub(super) fn as_latency<'t>(sign: Sign<'t>, track: &Rc<Track>) -> Option<Sign<'
     let mut rise = Rise::new(Signal::Latency, stretch, sign.rise.sides);
     rise.evidence = sign.rise.evidence;
     let added = track.added(&rise);
+    let is_short = !sign.is_lasting && sign.period.seconds() < LONG_SECONDS;
+    let least_growth = LEAST_GROWTH[usize::from(is_short)];
     let is_tail = tenths.count() >= LEAST_TENTHS
-        && 2.0 * added > track.mean_value(Signal::Latency, rise.sides[0]);
+        && added > least_growth * track.mean_value(Signal::Latency, rise.sides[0]);
     is_tail.then(|| Sign {
         track: Rc::clone(track),
         rise,
