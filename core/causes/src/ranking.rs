@@ -101,6 +101,7 @@ fn report<'s>(
                     "it is too recent to tell from a pause or a burst".to_owned()
                 }
                 _ if is_brief => "it is brief, like a pause or a burst".to_owned(),
+                _ if first.detail == Some(FindingDetail::Silent) => "it no longer answers its callers, but their calls succeed, so they may have moved to another host".to_owned(),
                 _ if first.is_tail => "a few of its requests are slower".to_owned(),
                 FindingType::Errors => format!(
                     "{} more of its requests fail",

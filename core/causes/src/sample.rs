@@ -54,11 +54,12 @@ impl TraceSample {
     }
 
     /// Takes a range of IDs where those that a `pilot` has counted are uniform. The traces start within some Unix `seconds`.
+    /// That also matters for a sample of all traces, which may be [reduced](Self::reduced) later.
     pub fn new(rate: f64, pilot: &Summary, seconds: RangeInclusive<u64>) -> Self {
-        let counts = &pilot.details.first_bytes;
+        let (rate, counts) = (rate.min(1.0), &pilot.details.first_bytes);
         let mut sorted = counts.clone();
         sorted.sort_unstable();
-        let (Some(&median), 256, true) = (sorted.get(128), counts.len(), rate < 1.0) else {
+        let (Some(&median), 256) = (sorted.get(128), counts.len()) else {
             return Self::by_hash(rate);
         };
         let most = 1.1 * median as f64 + 5.0 * (median as f64 + 1.0).sqrt();

@@ -10,7 +10,7 @@ use super::rises::Rise;
 use super::search::{Sign, least_seconds};
 use super::track::Track;
 use super::{Coverage, Period, Signal};
-use crate::summary::{CONSUMER, Operation, PRODUCER, SERVER};
+use crate::summary::{CLIENT, CONSUMER, Operation, PRODUCER, SERVER};
 use crate::timeline::{Cells, HarmSums, Moments, QUEUE_TIME, Timeline, traces_of};
 
 /// Traces that should have had the operation. Chance alone misses so many less than once in a million times.
@@ -20,22 +20,26 @@ const LEAST_MISSING: f64 = 15.0;
 struct Handlers<'t> {
     busiest: (u64, &'t Operation),
     /// The cells of each, and of the root operation of its traces. A consumer that begins its own traces has those of a busy producer.
+    /// If the timeline is too large to keep roots, a busy producer or client stands in for all of them.
     series: Vec<(&'t Cells, &'t Cells)>,
 }
 
 /// Returns a rise of the share of unanswered requests for each silent service.
 pub(super) fn signs(timeline: &Timeline, coverage: Coverage, data: Period) -> Vec<Sign<'_>> {
-    let sent = timeline
-        .series
-        .iter()
-        .filter(|(series, _)| series.0.kind == PRODUCER);
-    let sent = sent.map(|(_, cells)| cells).max_by_key(|cells| {
-        (
-            cells.last().map(|cell| {
-                cell.0 << timeline.shift() >= data.end.saturating_sub(least_seconds(data))
-            }),
-            cells.len(),
-        )
+    let recent = data.end.saturating_sub(least_seconds(data));
+    let [sent, called] = [PRODUCER, CLIENT].map(|kind| {
+        let of_kind = timeline
+            .series
+            .iter()
+            .filter(|(series, _)| series.0.kind == kind);
+        of_kind.map(|(_, cells)| cells).max_by_key(|cells| {
+            (
+                cells
+                    .last()
+                    .map(|cell| (cell.0 + 1) << timeline.shift() > recent),
+                cells.len(),
+            )
+        })
     });
     // A service that has renamed its operations is not silent, but one of its consumers can stop alone.
     let mut all: BTreeMap<(&str, Option<&str>), Handlers<'_>> = BTreeMap::new();
@@ -45,9 +49,11 @@ pub(super) fn signs(timeline: &Timeline, coverage: Coverage, data: Period) -> Ve
         .filter(|(series, _)| matches!(series.0.kind, SERVER | CONSUMER))
     {
         let is_consumer = operation.kind == CONSUMER;
-        let sources = match operation == root {
-            true => sent.filter(|_| is_consumer),
-            false => timeline.series.get(&(root.clone(), root.clone())),
+        let of_root = timeline.series.get(&(root.clone(), root.clone()));
+        let sources = match (of_root.filter(|_| operation != root), is_consumer) {
+            (None, true) => sent,
+            (None, false) => called.filter(|_| of_root.is_none()),
+            (of_root, _) => of_root,
         };
         let handlers = all
             .entry((&operation.service, is_consumer.then_some(&operation.name)))

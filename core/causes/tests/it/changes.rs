@@ -286,3 +286,35 @@ fn rare_endpoints_of_one_service_show_a_change_together() {
         (START + 3300, false)
     );
 }
+
+#[test]
+fn silence_is_found_in_a_timeline_that_has_dropped_its_roots() {
+    for kinds in [[2, 3, 2], [2, 4, 5]] {
+        let mut recorder = Recorder::of_timeline(HOUR);
+        for number in 0..14_400 {
+            let (second, endpoint) = (number / 4, format!("GET /{number}"));
+            let names = [("web", &*endpoint), ("web", "send"), ("worker", "handle")];
+            let spans = [0, 1, 2].map(|at: usize| Span {
+                id: at as u64 + 1,
+                parent: (at as u32).checked_sub(1).map_or(Parent::Root, Parent::At),
+                duration: 10_000_000,
+                service: recorder.name(names[at].0),
+                name: recorder.name(names[at].1),
+                kind: kinds[at],
+                weight: 1.0,
+                ..Span::default()
+            });
+            recorder.add_to_timeline(
+                (START + second) * SECOND,
+                &spans[..if second < 3000 { 3 } else { 2 }],
+            );
+        }
+        let report = find_change(&recorder.finish()).unwrap().report;
+        assert!(
+            report.silent
+                && report.service == "worker"
+                && report.changed_at.abs_diff(START + 3000) < 60,
+            "{report:?}"
+        );
+    }
+}

@@ -144,7 +144,9 @@ fn a_sample_takes_a_range_only_of_uniform_ids() {
         for (ids, counted) in &kinds {
             (0..*counted).for_each(|_| pilot.note_id(draw(*ids)));
         }
-        let sample = TraceSample::new(0.1, &merged(&[pilot.finish()]), NOW..=NOW + 3600);
+        let pilot = merged(&[pilot.finish()]);
+        let [sample, all] = [0.1, 1.0].map(|rate| TraceSample::new(rate, &pilot, NOW..=NOW + 3600));
+        assert_eq!((all.ranges(), &all.reduced(0.1)), (None, &sample));
         let ranges = sample.ranges();
         assert_eq!(ranges.is_some(), skips_pages, "{sample:?}");
         for (ids, _) in kinds {
