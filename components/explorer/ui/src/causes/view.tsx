@@ -100,7 +100,10 @@ function Verdict({ found, box }: { found: Causes; box: Box | null }): VNode {
     .replace(`The most likely cause is the queue ${found.causes[0]?.service}.`, '')
     .replace(
       / The change began at .*?( The most harmful one: (.*?) The change began at .*)?$/s,
-      (_, __, other) => (other ? ` Another change has done more harm: ${other}` : ''),
+      (_, all, other) =>
+        other
+          ? ` Another change${/ and ended at /.test(all) ? ', now over,' : ''} has done more harm: ${other}`
+          : '',
     )
   const { changedAt, endedAt, errorRatio = 0, baselineErrorRatio = 0, excluded = [] } = found
   const [shown] = found.changes ?? []

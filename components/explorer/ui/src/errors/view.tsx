@@ -2,12 +2,12 @@ import { useSignal } from '@preact/signals'
 import type { VNode } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
 import { sum } from '../api/metrics'
-import { search, withTypedError } from '../api/search'
+import { withTypedError } from '../api/search'
 import { Affected } from '../causes/affected'
 import { AnywhereOffer } from '../filter/anywhere'
 import { FilterBar } from '../filter/bar'
 import { QueryFailure } from '../filter/query-failure'
-import { ago, clock, count, shortened, timestamp } from '../format'
+import { clock, count, shortened, timestamp } from '../format'
 import { fitted, loadActivity, type Activity } from '../overview/activity'
 import { MetricsLimit } from '../overview/metrics-limit'
 import { DataTime } from '../overview/notices'
@@ -18,9 +18,8 @@ import { useLoad } from '../parts/load'
 import { useSeen } from '../parts/seen'
 import type { Range } from '../range'
 import { link, route } from '../route'
-import { traceLink } from '../search/links'
 import { ServiceLink } from '../service/link'
-import { MESSAGE, TYPE } from './count'
+import { ExampleLink } from './example'
 import { groupQuery, loadGroups, loadTrend, peersQuery, type ErrorGroup, type ErrorGroups } from './groups'
 import { isRest } from './template'
 import './errors.css'
@@ -98,30 +97,16 @@ function Message({ group, codes }: { group: ErrorGroup; codes: string[] }): VNod
 function Row({ group, result }: { group: ErrorGroup; result: Result }): VNode {
   const { query, range } = result
   const row = useRef<HTMLTableRowElement>(null)
-  // A trend and an example cost two requests.
+  // Each trend costs a request.
   const isSeen = useSeen(row)
   const spans = groupQuery(query, group)
   const untyped = result.groups.some(({ exception, type }) => exception && !type)
-  const loaded = useLoad(isSeen ? JSON.stringify([spans, range]) : null, async (signal) => {
-    const trend = await loadTrend(query, group, untyped, range, signal)
-    // TraceQL cannot ask for spans without an exception, so the example is picked from those around the last one.
-    const { traces } = await search(
-      spans,
-      trend.lastSeen,
-      { limit: group.exception ? 1 : 20, columns: [TYPE, MESSAGE] },
-      signal,
-    )
-    const example = traces
-      .flatMap((trace) => trace.spans.map((span) => ({ trace, span })))
-      .find(
-        ({ span }) =>
-          group.exception || !(span.values.has('exception.type') || span.values.has('exception.message')),
-      )
-    return { ...trend, example }
-  })
+  const loaded = useLoad(isSeen ? JSON.stringify([spans, range]) : null, (signal) =>
+    loadTrend(query, group, untyped, range, signal),
+  )
   // A trend that is fitted to the data begins after the start of the range.
   const begin = loaded.data && range.start > result.activity.whole.start ? range.start : undefined
-  const { counts, firstSeen = begin, example, codes = [] } = loaded.data ?? {}
+  const { counts, firstSeen = begin, lastSeen, codes = [] } = loaded.data ?? {}
   const { from, to } = route.value.params
   const open = useSignal(false)
   const services = useSignal(SERVICES)
@@ -162,7 +147,7 @@ function Row({ group, result }: { group: ErrorGroup; result: Result }): VNode {
           )}
         </td>
         <td data-label="Example">
-          {example && <a href={traceLink(example.trace, example.span.id)}>{ago(example.trace.startMs)}</a>}
+          {lastSeen && <ExampleLink spans={spans} lastSeen={lastSeen} hasException={group.exception} />}
         </td>
         <td>
           <button type="button" aria-expanded={open.value} onClick={() => (open.value = !open.value)}>
