@@ -283,3 +283,37 @@ fn a_canceled_block_leaves_no_file() {
     });
     assert_eq!(ended.unwrap(), Ended::Finished);
 }
+
+#[test]
+fn a_first_block_is_short_lived_if_it_fills_its_section() {
+    let ended = Sim::new(1).run(|| async {
+        let (builder, storage) = builder(Log::default(), || 1 << 20).await?;
+        let batches = vec![batch(0..128)?; 256];
+        let bytes = 256 * batches[0].as_bytes().len() as u64;
+        let hour = Some(Duration::from_secs(3600));
+        for (max_block_bytes, window, is_short) in [
+            (bytes + 1000, hour, true),
+            (2 * bytes, hour, false),
+            (bytes, None, false),
+        ] {
+            let config = Config {
+                max_block_bytes,
+                ..builder.inner.writer.config().clone()
+            };
+            let options = |tenant: &str| Options::new(Format::VParquet5, tenant, Uuid::nil());
+            let writer = ShardBlockWriter::new(
+                config,
+                storage.clone(),
+                Rc::new(|_: Option<&str>| {}),
+                options,
+                move |_| window,
+            );
+            let lifetime = writer
+                .lifetime("t", &batches, Duration::ZERO, MetaBy::Writer)
+                .await;
+            assert_eq!(lifetime == crate::Lifetime::Short, is_short);
+        }
+        Ok(())
+    });
+    assert_eq!(ended.unwrap(), Ended::Finished);
+}

@@ -184,8 +184,10 @@ impl ShardBlockWriter {
         if window.is_some() && age >= FINAL_SECTION_AGE && bytes_of(batches) >= FINAL_RECORD_BYTES {
             return Lifetime::Final;
         }
-        let has_company =
-            self.config.partitions >= MERGED_PARTITIONS && size.0 >= SHORT_LIVED_SPANS;
+        // The rest of the tenant's traffic is in the other partitions, or in the next section.
+        let fills_section = bytes_of(batches) >= self.config.max_block_bytes / 16 * 15;
+        let has_company = (self.config.partitions >= MERGED_PARTITIONS || fills_section)
+            && size.0 >= SHORT_LIVED_SPANS;
         let has_neighbour = self.short_lived.borrow_mut().observe(tenant, size, window);
         match has_neighbour || (has_company && window.is_some()) {
             true => Lifetime::Short,

@@ -9,7 +9,7 @@ use vivace_model::{StringId, View, prefetch};
 use vivace_pause::Pacer;
 
 /// Looking up some strings takes as long as writing a span.
-const STRINGS_PER_STEP: u32 = 16;
+const STRINGS_PER_STEP: usize = 16;
 
 const TABLES: usize = 16;
 
@@ -49,7 +49,24 @@ impl<'b> Pool<'b> {
     }
 
     pub(crate) fn number(&mut self, text: &'b str) -> Text {
-        let hash = self.state.hash_one(text);
+        self.number_by_hash(self.state.hash_one(text), text)
+    }
+
+    /// Prefetches the known texts that have these hashes, so that their cache misses overlap.
+    fn prefetch_texts(&self, hashes: &[u64; STRINGS_PER_STEP]) {
+        let numbers = hashes.map(|hash| {
+            let mut slots = self.tables[table_of(hash)].iter_hash(spread(hash as u32));
+            slots.next().map_or(0, |slot| slot.text)
+        });
+        let texts = numbers.map(|number| self.text(Text(number)).as_bytes());
+        texts
+            .into_iter()
+            .filter_map(<[u8]>::first)
+            .for_each(prefetch);
+    }
+
+    #[inline]
+    fn number_by_hash(&mut self, hash: u64, text: &'b str) -> Text {
         let texts = &self.texts;
         let same = |slot: &Slot| slot.hash == hash as u32 && texts[slot.text as usize] == text;
         // The table takes its places from the upper bits, so that the lower ones tell something new.
@@ -116,11 +133,19 @@ impl Numbers {
     pub(crate) async fn of<'b>(view: &View<'b>, pool: &mut Pool<'b>, pause: &mut Pacer) -> Self {
         let count = view.string_count() as u32;
         let mut texts = Vec::with_capacity(count as usize);
-        for id in 0..count {
-            texts.push(pool.number(view.string(StringId(id))));
-            if id % STRINGS_PER_STEP == 0 {
-                pause.step().await;
+        for first in (0..count).step_by(STRINGS_PER_STEP) {
+            let (mut strings, mut hashes) = ([""; STRINGS_PER_STEP], [0; STRINGS_PER_STEP]);
+            for ((string, hash), id) in strings.iter_mut().zip(&mut hashes).zip(first..count) {
+                *string = view.string(StringId(id));
+                *hash = pool.state.hash_one(*string);
             }
+            pool.prefetch_texts(&hashes);
+            let hashed = hashes
+                .into_iter()
+                .zip(strings)
+                .take((count - first) as usize);
+            texts.extend(hashed.map(|(hash, string)| pool.number_by_hash(hash, string)));
+            pause.step().await;
         }
         Self { texts }
     }

@@ -20,7 +20,7 @@ const ROOM: usize = 1 << 10;
 /// Above this level zstd's own parameters are better.
 const TUNED_LEVEL: i32 = 4;
 
-/// Up to this level CPU counts more than bytes: no lazy search.
+/// Up to this level CPU counts more than bytes: no lazy search, and no short matches.
 const FASTEST_LEVEL: i32 = 1;
 
 /// What is compressed.
@@ -39,13 +39,13 @@ impl What {
     fn parameters(self, level: i32) -> &'static [CParameter] {
         use CParameter::{HashLog, MinMatch, SearchLog, WindowLog};
         match self {
+            Self::Values | Self::Repetition if level <= FASTEST_LEVEL => &[MinMatch(7)],
             Self::Values => &[],
             Self::Noise => &[
                 CParameter::Strategy(Strategy::ZSTD_fast),
                 MinMatch(7),
                 HashLog(14),
             ],
-            Self::Repetition if level <= FASTEST_LEVEL => &[],
             Self::Repetition => &[
                 CParameter::Strategy(Strategy::ZSTD_lazy),
                 MinMatch(4),

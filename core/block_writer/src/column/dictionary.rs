@@ -16,6 +16,8 @@ use crate::pool::{Pool, Text};
 
 /// Codes of one page of the table from texts to codes.
 const TABLE_PAGE: usize = 256;
+/// How far ahead the texts of a dictionary are prefetched while it is written.
+const PREFETCHED_ENTRIES: usize = 8;
 /// How many times a page has a text that comes often.
 pub(super) const OFTEN: u32 = 4;
 
@@ -199,16 +201,19 @@ impl Values for Texts {
 
     fn bounds(&mut self, pool: &Pool<'_>) -> Option<(Bound, Bound)> {
         let text = |code: &u32| pool.text(self.entries[*code as usize].text).as_bytes();
-        let mut texts = self.candidates.iter().map(text);
-        let first = texts.next()?;
-        let (mut least, mut greatest) = (first, first);
-        for text in texts {
-            if text < least {
-                least = text;
-            } else if text > greatest {
-                greatest = text;
-            }
-        }
+        // Without a call or a branch for each text, the cache misses of both loops overlap.
+        let texts = Vec::from_iter(self.candidates.iter().map(text));
+        let first_bytes =
+            Vec::from_iter(texts.iter().map(|text| text.first().copied().unwrap_or(0)));
+        let beginning_with = |byte: u8| {
+            texts
+                .iter()
+                .zip(&first_bytes)
+                .filter(move |(_, first)| **first == byte)
+                .map(|(text, _)| *text)
+        };
+        let least = beginning_with(first_bytes.iter().copied().min()?).min()?;
+        let greatest = beginning_with(first_bytes.iter().copied().max()?).max()?;
         Some((Bound::lower(least), Bound::upper(greatest)))
     }
 
@@ -227,7 +232,10 @@ impl Values for Texts {
         let count = self.entries.len() as u32;
         self.before = 0;
         for entries in self.entries.chunks(STORED_AT_ONCE) {
-            for entry in entries {
+            for (at, entry) in entries.iter().enumerate() {
+                if let Some(later) = entries.get(at + PREFETCHED_ENTRIES) {
+                    vivace_model::prefetch_bytes(pool.text(later.text).as_bytes());
+                }
                 encode::dictionary_entry(pool.text(entry.text).as_bytes(), out);
                 let (page, place) = place_of(entry.text);
                 if let Some(Some(known)) = self.table.get_mut(page) {

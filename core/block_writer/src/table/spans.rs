@@ -123,7 +123,8 @@ impl<'b> Spans<'b> {
             children.values.push(nested.children);
         }
         let text = |id| source.numbers.get(id);
-        self.name.values.push(text(view.names().get(row)), pool);
+        let name = text(view.names().get(row));
+        self.name.values.prefetch(name);
         self.kind.values.push(placed.kind.into());
         self.trace_state
             .values
@@ -145,6 +146,7 @@ impl<'b> Spans<'b> {
         }
         self.attributes.end(pool);
         self.slots.end_owner(pool);
+        self.name.values.push(name, pool);
         let ids = 8 + parent_id.len();
         let mut cost = self.estimate.span(ids, attributes);
         cost += self.events.push(source, row, rep, pool);

@@ -69,10 +69,12 @@ impl<'b> Source<'b> {
         self.span.prefetch(rows);
     }
 
-    /// Asks for the numbers of the texts that are spans' values.
+    /// Asks for the numbers of the texts that are spans' names and values.
     pub(crate) fn prefetch_numbers(&self, rows: &Range<usize>) {
         let start = |row| self.span.starts().get(row) as usize;
         let (keys, values) = (self.span.keys(), self.span.values());
+        rows.clone()
+            .for_each(|row| self.numbers.prefetch(self.view.names().get(row)));
         for at in start(rows.start)..start(rows.end) {
             let is_text = keys.get(at) & 15 == ValueType::String as u32;
             self.numbers.prefetch(std::hint::select_unpredictable(

@@ -3,12 +3,12 @@
 use std::hash::BuildHasher as _;
 
 use foldhash::fast::RandomState;
-use hashbrown::HashTable;
 use vivace_model::prefetch;
 use vivace_pause::Pause;
 
 use super::NANOS_PER_SECOND;
-use super::limits::{PAUSE_EVERY, RESOLUTIONS};
+use super::cell_index::{CellIndex, NUMBER_MASK};
+use super::limits::{FINE_CELLS, PAUSE_EVERY, RESOLUTIONS};
 
 /// Histogram buckets that one cell counts. Spans with others go to a second cell of the same series and interval.
 const BAND: usize = 16;
@@ -18,6 +18,7 @@ const SLAB: usize = 4096;
 
 /// Spans that are added together, so that the cache misses of their cells overlap. A table may exceed its limit by as many cells.
 pub(super) const PENDING: usize = 32;
+const _: () = assert!(FINE_CELLS + PENDING < NUMBER_MASK as usize);
 
 /// Stands for a row where there are fewer than two.
 pub(super) const NO_ROW: u32 = u32::MAX;
@@ -52,8 +53,8 @@ impl Cell {
 
     /// False, and unchanged, if a number would overflow.
     fn merge(&mut self, other: &Self) -> bool {
-        let mut pairs = self.counts.iter().zip(other.counts);
-        let fits = pairs.all(|(count, more)| count.checked_add(more).is_some());
+        let pairs = self.counts.iter().zip(other.counts);
+        let fits = pairs.fold(true, |all, (count, more)| all & (more <= u16::MAX - count));
         if !fits || !self.merge_all_but_counts(other) {
             return false;
         }
@@ -81,7 +82,7 @@ pub(super) struct CellTable {
     slabs: Vec<Vec<Cell>>,
     len: usize,
     /// The last cell of each key.
-    index: HashTable<u32>,
+    index: CellIndex,
     hasher: RandomState,
     /// Spans that are not in the cells yet: key, position in the band, duration and row.
     pending: Vec<(Key, usize, u64, u32)>,
@@ -163,21 +164,45 @@ impl CellTable {
     /// Has to come before the cells are read.
     pub fn flush(&mut self) {
         let mut pending = std::mem::take(&mut self.pending);
-        if self.len > SLAB {
-            for (key, ..) in &pending {
-                let mut candidates = self.index.iter_hash(self.hasher.hash_one(key));
-                if let Some(&number) = candidates.next() {
-                    let cell = self.get(number as usize);
-                    prefetch(&cell.key);
-                    prefetch(&cell.counts);
-                    prefetch(&cell.least);
-                }
-            }
-        }
+        self.prepare(pending.iter().map(|span| span.0));
         for (key, slot, duration, row) in pending.drain(..) {
             self.count(key, slot, duration, row);
         }
         self.pending = pending;
+    }
+
+    /// Makes room in the index for up to [`PENDING`] keys, and prefetches their slots and then their cells.
+    #[inline]
+    fn prepare(&mut self, keys: impl Iterator<Item = Key> + Clone) {
+        if self.len + PENDING > self.index.capacity() {
+            self.grow_index();
+        }
+        if self.len > SLAB {
+            let hashes = keys.map(|key| self.hasher.hash_one(key));
+            hashes.clone().for_each(|hash| self.index.prefetch(hash));
+            for number in hashes.filter_map(|hash| self.index.find(hash, |_| true).1) {
+                let cell = self.get(number);
+                prefetch(&cell.key);
+                prefetch(&cell.counts);
+                prefetch(&cell.least);
+            }
+        }
+    }
+
+    #[cold]
+    fn grow_index(&mut self) {
+        self.index = CellIndex::with_capacity(2 * self.index.capacity());
+        for number in 0..self.len {
+            self.add_to_index(number);
+        }
+    }
+
+    #[inline]
+    fn add_to_index(&mut self, number: usize) {
+        let key = self.get(number).key;
+        let hash = self.hasher.hash_one(key);
+        let (slot, _) = self.index.find(hash, |other| self.get(other).key == key);
+        self.index.set(slot, hash, number);
     }
 
     #[inline]
@@ -203,8 +228,8 @@ impl CellTable {
 
     #[inline]
     fn find(&mut self, key: Key) -> Option<&mut Cell> {
-        let is_it = |&number: &u32| self.get(number as usize).key == key;
-        let number = *self.index.find(self.hasher.hash_one(key), is_it)? as usize;
+        let has_key = |number: usize| self.get(number).key == key;
+        let number = self.index.find(self.hasher.hash_one(key), has_key).1?;
         Some(&mut self.slabs[number / SLAB][number % SLAB])
     }
 
@@ -213,14 +238,7 @@ impl CellTable {
             self.slabs.push(Vec::with_capacity(SLAB));
         }
         self.slabs[self.len / SLAB].push(cell);
-        let (slabs, hasher) = (&self.slabs, &self.hasher);
-        let key = |number: u32| slabs[number as usize / SLAB][number as usize % SLAB].key;
-        let entry = self.index.entry(
-            hasher.hash_one(cell.key),
-            |&number| key(number) == cell.key,
-            |&number| hasher.hash_one(key(number)),
-        );
-        entry.insert(self.len as u32);
+        self.add_to_index(self.len);
         self.len += 1;
     }
 
@@ -229,11 +247,14 @@ impl CellTable {
         self.flush();
         self.index.clear();
         self.len = 0;
-        for (number, slab) in std::mem::take(&mut self.slabs).into_iter().enumerate() {
-            for mut cell in slab {
-                change(&mut cell.key);
-                if !self.find(cell.key).is_some_and(|known| known.merge(&cell)) {
-                    self.push(cell);
+        for (number, mut slab) in std::mem::take(&mut self.slabs).into_iter().enumerate() {
+            for cells in slab.chunks_mut(PENDING) {
+                cells.iter_mut().for_each(|cell| change(&mut cell.key));
+                self.prepare(cells.iter().map(|cell| cell.key));
+                for cell in cells {
+                    if !self.find(cell.key).is_some_and(|known| known.merge(cell)) {
+                        self.push(*cell);
+                    }
                 }
             }
             if (number + 1).is_multiple_of(PAUSE_EVERY / SLAB) {
@@ -243,6 +264,6 @@ impl CellTable {
     }
 
     pub fn memory_bytes(&self) -> usize {
-        self.slabs.len() * SLAB * size_of::<Cell>() + self.index.allocation_size()
+        self.slabs.len() * SLAB * size_of::<Cell>() + self.index.memory_bytes()
     }
 }

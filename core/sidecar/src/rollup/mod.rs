@@ -10,6 +10,7 @@
 //! Section 0 is the [`Summary`]: series, tiers and page offsets. Section 1 has the pages.
 
 mod builder;
+mod cell_index;
 mod cells;
 mod chunk;
 mod encode;

@@ -175,7 +175,7 @@ impl<'j> Tags<'j> {
 impl Visitor for Tags<'_> {
     async fn visit(&mut self, chunk: &mut dyn Chunk) -> Result<ControlFlow<()>, VisitError> {
         if self.plan.reads_tree() {
-            let parts = self.apart_in(chunk).await?;
+            let parts = self.excluded_in(chunk).await?;
             self.defer(chunk, &parts)?;
         }
         let whole = self.whole(chunk).await?;
@@ -242,7 +242,7 @@ impl Tags<'_> {
         if self.plan.has_trace_values() && !self.plan.reads_tree() {
             return Ok(None);
         }
-        let excluded = self.apart_in(chunk).await?;
+        let excluded = self.excluded_in(chunk).await?;
         if excluded.is_empty() {
             return Ok(None);
         }
@@ -259,13 +259,13 @@ impl Tags<'_> {
     /// Traces whose values the last jobs tell.
     async fn parts(&self, chunk: &mut dyn Chunk) -> Result<Bitmap, VisitError> {
         match self.plan.has_trace_values() {
-            true => self.apart_in(chunk).await,
+            true => self.excluded_in(chunk).await,
             false => Ok(Bitmap::empty(chunk.shape().traces())),
         }
     }
 
     /// Traces of the chunk that have spans elsewhere.
-    async fn apart_in(&self, chunk: &mut dyn Chunk) -> Result<Bitmap, VisitError> {
+    async fn excluded_in(&self, chunk: &mut dyn Chunk) -> Result<Bitmap, VisitError> {
         let mut parts = Bitmap::empty(chunk.shape().traces());
         if let Some(all) = self.excluded {
             chunk.load_trace_ids().await.map_err(VisitError::load)?;

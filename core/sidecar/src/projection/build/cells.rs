@@ -17,6 +17,8 @@ pub(super) struct RunCells {
     kinds: Vec<u64>,
     /// Strings and arrays are numbers of a dictionary.
     pub values: Vec<u64>,
+    /// If not 0, `values` has one value, which so many further cells have too. Most columns are constant within an operation.
+    repeats: usize,
 }
 
 impl RunCells {
@@ -34,6 +36,45 @@ impl RunCells {
         self
     }
 
+    /// The same for so many owners with one value.
+    pub fn fill_constant(
+        &mut self,
+        first_owner: u32,
+        kind: CellKind,
+        value: u64,
+        count: usize,
+    ) -> &mut Self {
+        self.fill(first_owner, kind, std::iter::once(value).take(count));
+        self.repeats = count.saturating_sub(1);
+        self
+    }
+
+    /// Keeps only one of the values that `fill` was given, if all are equal.
+    #[inline]
+    pub fn collapse_constant(&mut self) {
+        if let [first, others @ ..] = &self.values[..]
+            && others.last() == Some(first)
+            && others.iter().fold(0, |bits, value| bits | (value ^ first)) == 0
+        {
+            self.repeats = others.len();
+            self.values.truncate(1);
+        }
+    }
+
+    /// Returns a value for each cell, also of a constant.
+    pub fn expanded_values(&mut self) -> &mut Vec<u64> {
+        if self.repeats > 0 {
+            self.values.resize(self.len(), self.values[0]);
+            self.repeats = 0;
+        }
+        &mut self.values
+    }
+
+    #[inline]
+    fn len(&self) -> usize {
+        self.values.len() + self.repeats
+    }
+
     /// Whether a cell needs neither its owner nor its kind listed.
     #[inline(always)]
     fn continues(&mut self, owner: u64, kind: u64) -> bool {
@@ -41,7 +82,7 @@ impl RunCells {
             (self.first_owner, self.first_kind) = (owner, kind);
         }
         self.owners.is_empty()
-            && owner == self.first_owner + self.values.len() as u64
+            && owner == self.first_owner + self.len() as u64
             && kind == self.first_kind
     }
 
@@ -56,6 +97,7 @@ impl RunCells {
     /// Appends a cell, unless the last one has the same owner.
     #[inline(always)]
     pub fn push(&mut self, owner: u32, kind: CellKind, value: u64) {
+        debug_assert_eq!(self.repeats, 0);
         if !self.continues(owner.into(), kind as u64) {
             self.list_owners_and_kinds();
             if self.owners.last() == Some(&owner.into()) {
@@ -67,7 +109,7 @@ impl RunCells {
         self.values.push(value);
     }
 
-    /// Returns the code of each cell's kind, and its value.
+    /// Returns the code of each cell's kind, and its value. A constant may come only once.
     pub fn iter_mut(&mut self) -> impl Iterator<Item = (u64, &mut u64)> {
         let (kinds, first) = (&self.kinds[..], self.first_kind);
         self.values
@@ -80,6 +122,7 @@ impl RunCells {
         self.owners.clear();
         self.kinds.clear();
         self.values.clear();
+        self.repeats = 0;
     }
 
     /// Moves the cells, of which there is at least one, to `data`.
@@ -98,7 +141,7 @@ impl RunCells {
             ),
         };
         let run = Run {
-            count: self.values.len() as u32,
+            count: self.len() as u32,
             owners,
             kinds,
             values: Packed::pack(&self.values, data),
@@ -110,10 +153,19 @@ impl RunCells {
     /// Appends the cells of a run that `pack` has made.
     pub fn append(&mut self, run: &Run, data: &[u8]) {
         let (mut last, [owners, kinds, values]) = (u64::from(run.owners.first), run.split(data));
-        if !(run.owners.steps == Ascending::ALL.steps
+        let continues = run.owners.steps == Ascending::ALL.steps
             && run.kind().is_some()
-            && self.continues(last, run.kinds.base))
+            && self.continues(last, run.kinds.base);
+        if continues
+            && run.values.max_code == 0
+            && (self.values.is_empty() || self.values == [run.values.base])
         {
+            self.repeats = self.len() + run.count as usize - 1;
+            self.values.resize(1, run.values.base);
+            return;
+        }
+        self.expanded_values();
+        if !continues {
             self.list_owners_and_kinds();
             self.owners.push(last);
             run.owners.steps.unpack(

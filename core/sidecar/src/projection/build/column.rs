@@ -205,6 +205,7 @@ impl<'c> Translator<'c> {
         kind: CellKind,
         cells: &mut RunCells,
     ) {
+        cells.collapse_constant();
         if kind == CellKind::String && self.known.len() > PREFETCHED_DICTIONARY_LEN {
             for &bits in &cells.values {
                 if self

@@ -100,7 +100,7 @@ impl<'c> OwnColumn<'c> {
             _ if least == NONE => {}
             Kinds::All(kind) if (greatest as usize) < bits.len() && kind != CellKind::Nil => {
                 match self.constant {
-                    Some(bits) => out.fill(first, kind, std::iter::repeat_n(bits, owners.len())),
+                    Some(bits) => out.fill_constant(first, kind, bits, owners.len()),
                     None => out.fill(
                         first,
                         kind,

@@ -98,7 +98,7 @@ async fn encode_spans(
         for ((log, runs), cells) in streams.iter().zip(&mut by_page).zip(&mut cells) {
             log.read(runs.next()?, cells)?;
         }
-        let [rows, seconds, resources, scopes] = cells.each_mut().map(|cells| &mut cells.values);
+        let [rows, seconds, resources, scopes] = cells.each_mut().map(RunCells::expanded_values);
         seconds
             .iter_mut()
             .for_each(|second| *second -= head.first_second);
