@@ -46,7 +46,7 @@ pub fn print(load: &Workload, plan: &Plan) -> String {
                 .to_owned(),
         );
     }
-    lines.push("This is extrapolated from benchmarks on a machine with 2 CPUs. They are those of a 2.0 GHz Xeon; recent CPUs need about half the time.\nCheck it on your hardware with vivace-load.\n".to_owned());
+    lines.push("This is extrapolated from benchmarks on a machine with 2 CPUs. They are those of a 2.0 GHz Xeon.\nCheck it on your hardware with vivace-load.\n".to_owned());
     lines.join("\n")
 }
 
@@ -174,9 +174,13 @@ fn stores(load: &Workload, plan: &Plan) -> Vec<String> {
             kafka.cpus
         ));
     }
+    let traces = match plan.mode {
+        Mode::Monolithic => String::new(),
+        _ => format!(", max_traces_per_user: {}", plan.max_traces_per_user),
+    };
     lines.push(format!(
-        "Limits      rate_limit_bytes: {}, max_traces_per_user: {} (overrides.defaults.ingestion)",
-        plan.rate_limit_bytes, plan.max_traces_per_user
+        "Limits      rate_limit_bytes: {}{traces} (overrides.defaults.ingestion)",
+        plan.rate_limit_bytes
     ));
     if plan.mode == Mode::Monolithic {
         lines.push("            Leave max_traces_per_user unset in one process, unless it should discard spans.".to_owned());

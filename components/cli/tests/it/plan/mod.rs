@@ -207,6 +207,11 @@ fn values_name_their_mode_and_only_a_retention_that_was_given() {
             values.contains("max_traces_per_user"),
             mode == "distributed"
         );
+        let text = run(&format!("--spans-per-second {rate}")).1;
+        assert_eq!(
+            text.contains("max_traces_per_user: "),
+            mode == "distributed"
+        );
         assert_eq!(values.contains("\ntempo:\n"), mode == "monolithic");
     }
 }
