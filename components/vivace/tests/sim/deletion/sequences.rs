@@ -192,11 +192,16 @@ fn a_worker_that_outlives_its_merge_does_not_undo_a_redaction() -> Result {
         cluster.configure("  provider: {redaction", "  work: {dead_job_timeout: 1m}\n  provider: {compaction: {min_input_blocks: 2, max_input_blocks: 2}, redaction");
         cluster.kill(&cluster.members[0]);
         cluster.start(&cluster.members[0]);
+        // A late write takes effect at a random time. If the meta arrives early, the merge needs no second attempt.
+        let is_merged = || {
+            stalled == keys::FRESH_META
+                && !bucket.objects().contains_key(&(other.clone() + keys::META))
+        };
         let wait_for_job = |text: &str| {
             wait_for(world, text, || {
                 let page = get(FRONTEND, PLAIN, "/status/backendscheduler".to_owned());
                 let (.., page) = world.base.call(async move { Ok(page.await) })?;
-                Ok(String::from_utf8_lossy(&page).contains(text))
+                Ok(String::from_utf8_lossy(&page).contains(text) || is_merged())
             })
         };
         wait_for_job("no update from the worker")?;
