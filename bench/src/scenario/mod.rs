@@ -28,7 +28,7 @@ pub use crowd::CrowdPart;
 pub use machine::Machine;
 pub use options::{Options, Scenario};
 pub use results::{deciding, rewrite};
-pub use scale::ScaleOptions;
+pub use scale::{CompareOptions, ScaleOptions};
 pub use server::{External, S3, Server, Setup};
 pub use steady::SteadyOptions;
 pub use summary::{Measured, Row, Summary, Table, TableRow, Target};
@@ -104,6 +104,7 @@ fn summaries_of(scenario: Scenario, options: &Options) -> Result<Vec<Summary>, E
         Scenario::Crowd => times(1, &crowd::crowd),
         Scenario::Steady => repeated(1, &steady::steady),
         Scenario::Cores => repeated(1, &cores::cores),
+        Scenario::Compare => repeated(1, &scale::compare),
         // These two load their data once, and repeat their queries.
         Scenario::Scale => scale::in_kept_folder(options, |keep| {
             repeated(1, &|options| scale::scale(options, keep))

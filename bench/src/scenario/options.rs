@@ -8,7 +8,7 @@ use clap::{Parser, ValueEnum};
 use super::Error;
 use super::cores::CoresOptions;
 use super::crowd::CrowdPart;
-use super::scale::ScaleOptions;
+use super::scale::{CompareOptions, ScaleOptions};
 use super::server::{External, sibling};
 use super::steady::SteadyOptions;
 use super::whole_traces::WholeTracesOptions;
@@ -39,6 +39,8 @@ pub enum Scenario {
     WholeTraces,
     /// Twenty people open their dashboards at once. Runs only when it is named.
     Crowd,
+    /// Ingestion and cold queries of Vivace and of the binary that --tempo names, in turn.
+    Compare,
 }
 
 impl Scenario {
@@ -56,7 +58,7 @@ pub struct Options {
     /// Only these (comma-separated) [default: start, full-http, everyday and replay].
     #[arg(long, value_enum, value_delimiter = ',')]
     pub only: Vec<Scenario>,
-    /// Times that each scenario is run [default: 3; 1 for steady, cores, scale and crowd].
+    /// Times that each scenario is run [default: 3; 1 for steady, cores, scale, crowd and compare].
     #[arg(long)]
     pub repeat: Option<usize>,
     /// Seconds measured in full-http, and for the waiting clients of everyday.
@@ -139,6 +141,9 @@ pub struct Options {
     /// Its process on this machine.
     #[arg(long)]
     pub external_pid: Option<u32>,
+    /// Those of the compare scenario.
+    #[command(flatten)]
+    pub compare: CompareOptions,
     /// Those of the steady scenario.
     #[command(flatten)]
     pub steady: SteadyOptions,
@@ -190,6 +195,7 @@ impl Options {
     pub fn scenarios(&self) -> Vec<Scenario> {
         use Scenario::{Everyday, FullHttp, Replay, Start};
         let mut asked = match &self.only[..] {
+            [] if self.compare.tempo.is_some() => vec![Scenario::Compare],
             [] => vec![Start, FullHttp, Everyday, Replay],
             only => only.to_vec(),
         };

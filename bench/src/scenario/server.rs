@@ -45,6 +45,10 @@ pub struct Setup {
     pub scheduler: &'static str,
     /// More keys of `overrides.defaults`, in the same form.
     pub overrides: &'static str,
+    /// More keys of `server`, of `storage.trace` and of its `wal`, in the same form.
+    pub server: &'static str,
+    pub storage: &'static str,
+    pub wal: &'static str,
     /// Another binary than that of `--binary`.
     pub program: Option<PathBuf>,
     /// A local bucket outside the data folder, which outlives the server.
@@ -185,7 +189,12 @@ impl Server {
         } = &*own;
         let (otlp_http, otlp_grpc) = (self.at.otlp_http, self.at.otlp_grpc);
         let data = folder.path().display();
-        let shards = options.shards;
+        // Tempo would refuse the key.
+        let shards = match options.shards {
+            0 => String::new(),
+            count => format!("shards: {count}\n"),
+        };
+        let (server, storage, wal) = (setup.server, setup.storage, setup.wal);
         let store = setup.store.as_ref().map_or_else(
             || format!("backend: local, local: {{path: '{}'}}", own.bucket.display()),
             |s3| {
@@ -204,12 +213,12 @@ impl Server {
         let keeps = setup.keeps_blocks || options.no_compaction;
         let (overrides, limits) = (setup.overrides, options.tenant_limits());
         let yaml = format!(
-            "shards: {shards}\n\
+            "{shards}\
              {pin}\
              backend_scheduler: {{{scheduler}local_work_path: '{data}/scheduler'}}\n\
-             server: {{http_listen_address: 127.0.0.1, http_listen_port: {}, grpc_listen_address: 127.0.0.1, grpc_listen_port: {}}}\n\
+             server: {{{server}http_listen_address: 127.0.0.1, http_listen_port: {}, grpc_listen_address: 127.0.0.1, grpc_listen_port: {}}}\n\
              distributor: {{receivers: {{otlp: {{protocols: {{http: {{endpoint: '{otlp_http}'}}, grpc: {{endpoint: '{otlp_grpc}'}}}}}}}}}}\n\
-             storage: {{trace: {{{store}, wal: {{path: '{data}/{LOG}'}}}}}}\n\
+             storage: {{trace: {{{storage}{store}, wal: {{{wal}path: '{data}/{LOG}'}}}}}}\n\
              overrides: {{defaults: {{{overrides}{limits}compaction: {{compaction_disabled: {keeps}}}}}}}\n{extra}",
             http.port(),
             grpc.port(),
@@ -231,14 +240,17 @@ impl Server {
             .append(true)
             .open(own.log())
             .map_err(Error::io("log"))?;
-        let no_cache = disabling_flag(&program, own.folder.path())?;
+        let no_cache = match own.caches_results {
+            true => None,
+            false => disabling_flag(&program, own.folder.path())?,
+        };
         let started = Instant::now();
         let child = Command::new(&program)
             .arg(format!(
                 "-config.file={}",
                 own.folder.path().join("vivace.yaml").display()
             ))
-            .args(no_cache.filter(|_| !own.caches_results))
+            .args(no_cache)
             .current_dir(own.folder.path())
             .stdin(Stdio::null())
             .stdout(log.try_clone().map_err(Error::io("log"))?)

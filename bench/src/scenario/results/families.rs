@@ -28,6 +28,15 @@ pub fn place(column: &str) -> Option<(usize, usize)> {
 /// In the order of the page.
 pub const FAMILIES: &[Family] = &[
     Family {
+        title: "Compared with Tempo",
+        scenarios: &[Scenario::Compare],
+        figures: &[
+            "ingestion CPU, us/span",
+            "peak RSS, MiB",
+            "cold query CPU, ns/span",
+        ],
+    },
+    Family {
         title: "Steady state",
         scenarios: &[Scenario::Steady],
         figures: &[

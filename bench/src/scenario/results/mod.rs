@@ -15,7 +15,7 @@ use super::summary::{Row, Summary, number};
 /// What a page begins with where there is none.
 const HEAD: &str = "# Results\n";
 /// Options with a value that the page tells otherwise, or that do not decide figures.
-const ASIDE: [&str; 11] = [
+const ASIDE: [&str; 13] = [
     "--only",
     "--repeat",
     "--results",
@@ -25,8 +25,10 @@ const ASIDE: [&str; 11] = [
     "--collector",
     "--minio",
     "--binary",
+    "--tempo",
     "--scale-keep",
     "--chdb-python",
+    "--browser-python",
 ];
 
 /// Puts these runs in the place of earlier ones of the same scenarios. Everything else on the page stays. Several processes may do

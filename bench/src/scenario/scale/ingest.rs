@@ -234,7 +234,7 @@ fn is_merged(tenant: &Path) -> Result<bool, Error> {
 }
 
 /// Deletes compacted blocks, the tenant index that lists them, and the scheduler's state. Trace indexes stay.
-fn keep_live_blocks(bucket: &Path) -> Result<(), Error> {
+pub fn keep_live_blocks(bucket: &Path) -> Result<(), Error> {
     let tenant = bucket.join(TENANT);
     for path in entries(bucket)?.into_iter().chain(entries(&tenant)?) {
         let is_trace_index = path.extension().is_some_and(|end| end == "traceindex");

@@ -2,6 +2,7 @@
 
 mod answer;
 mod clickhouse;
+mod compare;
 mod dataset;
 mod ingest;
 mod list;
@@ -17,6 +18,7 @@ use std::time::{Duration, Instant};
 
 use self::answer::Answer;
 use self::clickhouse::ClickHouse;
+pub use self::compare::{CompareOptions, compare};
 pub use self::dataset::{Dataset, entries};
 pub use self::ingest::Subject;
 use self::list::{Kind, Query};

@@ -13,6 +13,7 @@ mod cluster_soak;
 #[path = "../common/mod.rs"]
 mod common;
 mod compactor;
+mod comparison;
 mod conformance;
 mod cut_traces;
 mod dependencies;
