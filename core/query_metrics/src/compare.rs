@@ -15,6 +15,7 @@ use crate::accumulate::{Count, Room, Slot as _, Window};
 use crate::labels::{ValueKey, field_name, is_same_label, type_rank, unify_label, value_text};
 use crate::limits::{GROUP_WORK, MAX_COMPARE_ATTRIBUTES, MAX_COMPARE_VALUES};
 use crate::reuse::Shift;
+use crate::ties::{RANK_TOLERANCE, snap_to};
 
 /// Values of an attribute that are kept of many, at least so many times those that are asked for.
 const KEPT_FOR_EACH_SHOWN: usize = 4;
@@ -308,6 +309,9 @@ impl AttributeCounts {
                 .select_nth_unstable_by_key(top, |(sum, ..)| Reverse(order_of(*sum)))
                 .1
                 .0;
+            for (sum, ..) in &mut found {
+                *sum = snap_to(least, *sum, RANK_TOLERANCE);
+            }
             found.retain(|(sum, ..)| *sum >= least);
         }
         found.sort_by_cached_key(|&(sum, value, _)| {

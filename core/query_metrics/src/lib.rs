@@ -29,6 +29,7 @@ mod rollup;
 mod sampling;
 mod second_stage;
 mod series;
+mod ties;
 mod time;
 mod trace_state;
 mod units;

@@ -7,6 +7,7 @@ use vivace_traceql::Compare;
 
 use crate::labels::tie_order;
 use crate::series::Labels;
+use crate::ties::{LIMIT_TOLERANCE, RANK_TOLERANCE, snap_to};
 
 /// A second stage that can run.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -55,7 +56,7 @@ pub(crate) fn run(stage: Stage, rows: &mut Vec<Row>) {
     match stage {
         Stage::Filter(compare, limit) => {
             for value in rows.iter_mut().flat_map(|row| &mut row.values) {
-                if !passes(compare, *value, limit) {
+                if !passes(compare, snap_to(limit, *value, LIMIT_TOLERANCE), limit) {
                     *value = f64::NAN;
                 }
             }
@@ -109,6 +110,10 @@ fn keep(rows: &mut [Row], count: usize, largest: bool) {
             let order = order.then(a.1.cmp(&b.1));
             if largest { order } else { order.reverse() }
         };
+        let (cutoff, _) = *present.select_nth_unstable_by(count, best_first).1;
+        for (value, _) in &mut present {
+            *value = snap_to(cutoff, *value, RANK_TOLERANCE);
+        }
         present.select_nth_unstable_by(count, best_first);
         for &(_, rank) in &present[count..] {
             if let Some(value) = rows[order[rank]].values.get_mut(interval) {
@@ -181,6 +186,28 @@ mod tests {
             ]
         );
         assert_eq!(kept(Stage::Top(3), rows()).len(), 3);
+    }
+
+    #[test]
+    fn the_order_of_a_sum_does_not_decide_which_series_stay() {
+        let names = |stage: Stage, [a, b]: [f64; 2]| {
+            let found = kept(stage, vec![row(text("a"), &[a]), row(text("b"), &[b])]);
+            Vec::from_iter(found.into_iter().map(|(label, _)| label))
+        };
+        let (one, other) = (0.1 + 0.2 + 0.3, 0.3 + 0.2 + 0.1);
+        assert_ne!(one, other);
+        for values in [[one, other], [other, one]] {
+            assert_eq!(names(Stage::Top(1), values), [text("a")]);
+            assert_eq!(names(Stage::Bottom(1), values), [text("b")]);
+            assert_eq!(names(Stage::Filter(Compare::Greater, 0.6), values), []);
+        }
+        for values in [
+            [1e15, 1e15 + 1.0],
+            [0.5, 0.500_000_001],
+            [f64::NEG_INFINITY, 0.5],
+        ] {
+            assert_eq!(names(Stage::Top(1), values), [text("b")]);
+        }
     }
 
     #[test]
