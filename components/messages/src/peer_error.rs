@@ -61,6 +61,13 @@ pub fn is_of_other_release(error: &RemoteError) -> bool {
     matches!(error, RemoteError::Failed { status, .. } if status.code == Code::Unimplemented)
 }
 
+/// Whether the connection broke or the other process is stopping, as opposed to an error that its work has ended with.
+pub fn is_interrupted(error: &RemoteError) -> bool {
+    matches!(error, RemoteError::Failed { status, .. }
+        if matches!(status.code, Code::Unavailable | Code::Cancelled)
+            && status.metadata().is_none_or(|all| !all.contains_key(ERROR_KIND_HEADER)))
+}
+
 /// Whether the other process could not parse a request.
 pub fn is_unknown_request(error: &RemoteError) -> bool {
     matches!(error, RemoteError::Failed { status, .. } if status.code == Code::InvalidArgument)

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use vivace_boxed::boxed;
-use vivace_messages::peer_error::{is_of_other_release, remote_error};
+use vivace_messages::peer_error::{is_interrupted, is_of_other_release, remote_error};
 use vivace_messages::{Message, ask_error, offload_if_large};
 use vivace_protocol::internal::{Gaps, QueryJob, Request, Source, wire};
 use vivace_querier::{Error, FoundMemory, JobAnswer, Querier, job_shards};
@@ -142,7 +142,8 @@ impl Workers {
                     Err(wire::WireError::TooLarge { .. }) => break,
                     message => message?,
                 };
-                match (queriers.ask(&message).await, source) {
+                // The job's runner retries, by `max_retries`.
+                match (queriers.ask(&message, 0).await, source) {
                     (Ok((answer, gaps)), _) if gaps.is_empty() => {
                         return Ok((
                             partial(querier, job, &answer).await?,
@@ -179,9 +180,14 @@ impl Workers {
 }
 
 impl Queriers {
-    /// Asks the next querier, and another one if that can't be reached or does not know the message's version.
+    /// Asks the next querier, and another one if that can't be reached or does not know the message's version. If a querier stops or dies
+    /// with the request, it is sent again up to `retries` times: the request may have been the cause.
     #[boxed]
-    pub async fn ask(&self, message: &PeerRequest) -> Result<(Bytes, Gaps), TraceSourceError> {
+    pub async fn ask(
+        &self,
+        message: &PeerRequest,
+        mut retries: u32,
+    ) -> Result<(Bytes, Gaps), TraceSourceError> {
         let mut tries = 0;
         loop {
             let querier = self.next().await?;
@@ -191,6 +197,7 @@ impl Queriers {
                     self.joined.lost(querier)
                 }
                 Err(error) if tries < QUERIERS_TRIED && is_of_other_release(&error) => {}
+                Err(error) if retries > 0 && is_interrupted(&error) => retries -= 1,
                 answer => return answer.map_err(remote_error),
             }
         }
@@ -247,6 +254,8 @@ mod tests {
     use std::net::{IpAddr, Ipv4Addr};
     use std::ops::RangeInclusive;
 
+    use vivace_messages::peer_error::peer_status;
+    use vivace_shards::grpc::Server;
     use vivace_shards::http::{Router, ServerOptions, serve};
     use vivace_shards::net::{ListenOptions, TcpListener};
     use vivace_shards::sim::{Ended, Sim};
@@ -264,12 +273,71 @@ mod tests {
     /// A querier that knows some versions of messages, and answers in one of them.
     async fn querier(number: u8, known: RangeInclusive<u8>, version: u8) -> Result<(), BoxError> {
         let answer = async move |_| Ok(Bytes::from(vec![version, number]));
-        let router = Router::open().mount_grpc(peer::server(known, answer));
+        listen(number, peer::server(known, answer)).await
+    }
+
+    async fn listen(number: u8, server: Server) -> Result<(), BoxError> {
+        let router = Router::open().mount_grpc(server);
         let at = (address(number), PORT).into();
         let listener = TcpListener::bind(at, ListenOptions::default())?;
         let (options, stop) = (ServerOptions::default(), shutdown::signal());
         serve(listener, Rc::new(router), options, stop).await?;
         Ok(())
+    }
+
+    fn queriers(count: u8) -> Queriers {
+        let joined = Arc::<Joined>::default();
+        let joining = JoinMessage {
+            address: None,
+            port: PORT,
+            leaves: false,
+        };
+        for number in 1..=count {
+            joined.heard(address(number), &joining).unwrap();
+        }
+        Queriers {
+            joined,
+            connections: Connections::new(Class::Query, None),
+        }
+    }
+
+    fn request() -> PeerRequest {
+        PeerRequest {
+            message: Bytes::from_static(&[wire::VERSION]),
+            level: 0,
+            hidden: None,
+        }
+    }
+
+    #[test]
+    fn a_request_is_retried_if_its_querier_dies_but_not_if_it_reports_an_error() {
+        const KNOWN: RangeInclusive<u8> = wire::VERSION..=wire::VERSION;
+        const SECOND: Duration = Duration::from_secs(1);
+        for (dies, retries, is_answered) in [(true, 1, true), (true, 0, false), (false, 1, false)] {
+            let sim = Sim::new(1);
+            let [first, second] = ["first", "second"].map(|name| sim.add_process(name, 1));
+            sim.start(first, || {
+                let fail = async |_| {
+                    sleep(2 * SECOND).await;
+                    Err(peer_status(&TraceSourceError::Unavailable(
+                        "the bucket is down".into(),
+                    )))
+                };
+                listen(1, peer::server(KNOWN, fail))
+            });
+            sim.start(second, || querier(2, KNOWN, wire::VERSION));
+            sim.run_for(SECOND).unwrap();
+            sim.start(Sim::MAIN, move || async move {
+                let answer = queriers(2).ask(&request(), retries).await;
+                assert_eq!(answer.is_ok(), is_answered, "{answer:?}");
+                Ok(())
+            });
+            sim.run_for(SECOND).unwrap();
+            if dies {
+                sim.crash(first);
+            }
+            assert_eq!(sim.run_until_ended(Sim::MAIN).unwrap(), Ended::Finished);
+        }
     }
 
     /// Asks these queriers, each of its own release, several times.
@@ -285,30 +353,9 @@ mod tests {
         sim.start(Sim::MAIN, move || {
             let noted = Rc::clone(&noted);
             async move {
-                let (joined, connections) =
-                    (Joined::default(), Connections::new(Class::Query, None));
-                let joining = JoinMessage {
-                    address: None,
-                    port: PORT,
-                    leaves: false,
-                };
-                for (number, _) in (1..).zip(releases) {
-                    joined.heard(address(number), &joining)?;
-                }
-                let joined = Arc::new(joined);
-                let queriers = Queriers {
-                    joined,
-                    connections,
-                };
+                let queriers = queriers(releases.len() as u8);
                 for _ in 0..4 {
-                    let message = Bytes::from_static(&[wire::VERSION]);
-                    let answer = queriers
-                        .ask(&PeerRequest {
-                            message,
-                            level: 0,
-                            hidden: None,
-                        })
-                        .await;
+                    let answer = queriers.ask(&request(), 0).await;
                     let answer = answer.map(|(answer, _)| answer);
                     noted
                         .borrow_mut()
