@@ -247,7 +247,7 @@ impl Blocklist {
     }
 
     /// What is committed now.
-    pub(crate) fn commits(&self) -> Arc<Commits> {
+    pub fn commits(&self) -> Arc<Commits> {
         Arc::clone(&self.state().commits)
     }
 

@@ -31,6 +31,8 @@ use crate::target::Target;
 
 /// Longest wait for the blocklist at a start. Ingest must not wait for a store that is down: queries say so instead.
 const FIRST_POLL_MAX: Duration = Duration::from_secs(10);
+/// Longest further wait for a blocklist with the block builders' offsets. While Kafka is down, blocks can still be queried.
+const FIRST_OFFSETS_MAX: Duration = Duration::from_secs(30);
 const FIRST_POLL_STEP: Duration = Duration::from_millis(2);
 
 /// The bucket and what the process knows of it, for all shards.
@@ -300,6 +302,20 @@ pub async fn first_poll(shard: &Shard, store: &Store, stop: &Signal) {
         tracing::warn!(
             msg = "the first blocklist poll has not completed; ingestion continues, and queries of blocks fail until it does",
             error = store.blocklist.why_incomplete()
+        );
+    }
+    // Without the offsets it is unknown where live data begins.
+    let offsets = async {
+        while store.query_blocklist.commits().unknown && !stop.is_set() {
+            store.query_blocklist.request_poll();
+            sleep(FIRST_POLL_STEP).await;
+        }
+    };
+    if matches!(shard.target, Target::QueryFrontend | Target::Replica)
+        && timeout(FIRST_OFFSETS_MAX, offsets).await.is_err()
+    {
+        tracing::warn!(
+            "Kafka has not returned the block builders' offsets; queries of recent spans fail until it does"
         );
     }
     shard.set(Module::Store, State::Running);

@@ -430,6 +430,21 @@ fn a_replica_that_starts_without_kafka_says_so_until_it_is_ready() -> Result {
 }
 
 #[test]
+fn a_replica_that_started_without_kafka_answers_as_soon_as_it_is_ready() -> Result {
+    for outage in [6, 12, 45] {
+        let cluster = cluster(0).0;
+        cluster
+            .topic
+            .away_until(cluster.sim.now() + outage * SECOND);
+        cluster.start(&cluster.members[0]);
+        let client = cluster.sim.add_process("probe", 1);
+        let is_over = cluster.client(client, || probe::count_when_ready(http_port(0)));
+        cluster.wait_for(client, &is_over)?;
+    }
+    Ok(())
+}
+
+#[test]
 fn a_replica_that_starts_without_the_bucket_takes_the_policies_of_another() -> Result {
     for seed in seeds(1) {
         let (cluster, topics) = cluster(seed);

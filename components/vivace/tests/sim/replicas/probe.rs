@@ -122,6 +122,17 @@ pub async fn count_sampled(port: u16) -> Result<f64> {
     }
 }
 
+/// Fails unless the first query after a replica has become ready gets a complete answer.
+pub async fn count_when_ready(port: u16) -> Result {
+    while get(port, "/ready").await.0 != 200 {
+        sleep(SECOND / 10).await;
+    }
+    match count(port, TENANT).await {
+        (200, text) if !text.contains("PARTIAL") => Ok(()),
+        answer => Err(format!("{answer:?}").into()),
+    }
+}
+
 /// Of the last two hours.
 async fn count(port: u16, tenant: &str) -> (u16, String) {
     let end = unix_nanos() / 1_000_000_000;
