@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use super::Error;
 
-/// How long an answer may take.
-const ANSWER_MAX: Duration = Duration::from_secs(120);
+/// How long an answer may take: as long as `compare` lets its servers work on a query.
+const ANSWER_MAX: Duration = Duration::from_secs(900);
 const POLL_EVERY: Duration = Duration::from_micros(500);
 /// Bytes of an answer, of its head, and of one line of that.
 const ANSWER_BYTES_MAX: u64 = 256 << 20;

@@ -266,8 +266,13 @@ impl Server {
             let ended = child.try_wait().map_err(Error::io("server"))?;
             if ended.is_some() || started.elapsed() > READY_MAX {
                 let log = fs::read_to_string(own.folder.path().join("log.txt")).unwrap_or_default();
+                let what = match ended {
+                    Some(status) => format!("exited before it was ready ({status})"),
+                    None => format!("is not ready after {READY_MAX:?}"),
+                };
                 return Err(Error::Failed(format!(
-                    "the server is not ready: {ended:?}\n{log}"
+                    "{} {what}. Its log:\n{log}",
+                    program.display()
                 )));
             }
             std::thread::sleep(PROBE_EVERY);
