@@ -25,9 +25,6 @@ use crate::live::LiveSource;
 use crate::queries::{BlockReaders, ShardQueries};
 use crate::timeout::JobTimeout;
 
-/// How often a lookup is sent again because its querier has stopped or died.
-const LOOKUP_RETRIES: u32 = 2;
-
 /// Finds traces in all live data. All of it is asked: the number of partitions may have been another when a trace was written.
 pub struct Traces {
     pub queries: ShardQueries,
@@ -281,11 +278,7 @@ impl TraceSource for Traces {
                         caller: caller.clone(),
                         lookup: lookup.clone(),
                     })?;
-                    match self
-                        .timeout
-                        .bound(queriers.ask(&request, LOOKUP_RETRIES))
-                        .await
-                    {
+                    match self.timeout.bound(queriers.ask(&request)).await {
                         Ok((answer, gaps)) => {
                             let found = wire::decode_gathered(&answer)?;
                             sink.take(Origin::Stored, fragments(found.batches, lookup.trace_id))

@@ -21,7 +21,7 @@ use super::jobs::failed;
 use crate::cluster::{Connections, Joined, LiveStores, PeerRequest};
 use crate::live::LiveSource;
 
-/// Queriers that are tried for a job, if they can't be reached or are of another release.
+/// Queriers that are tried for a request.
 const QUERIERS_TRIED: usize = 4;
 /// How long a job waits for the first querier, and how often it looks. Queriers call every 3 s.
 const QUERIER_WAIT: Duration = Duration::from_secs(7);
@@ -142,8 +142,7 @@ impl Workers {
                     Err(wire::WireError::TooLarge { .. }) => break,
                     message => message?,
                 };
-                // The job's runner retries, by `max_retries`.
-                match (queriers.ask(&message, 0).await, source) {
+                match (queriers.ask(&message).await, source) {
                     (Ok((answer, gaps)), _) if gaps.is_empty() => {
                         return Ok((
                             partial(querier, job, &answer).await?,
@@ -180,34 +179,37 @@ impl Workers {
 }
 
 impl Queriers {
-    /// Asks the next querier, and another one if that can't be reached or does not know the message's version. If a querier stops or dies
-    /// with the request, it is sent again up to `retries` times: the request may have been the cause.
+    /// Asks the next querier. Fails over if that one can't be reached, stops, is starting, or does not know the message's version.
     #[boxed]
-    pub async fn ask(
-        &self,
-        message: &PeerRequest,
-        mut retries: u32,
-    ) -> Result<(Bytes, Gaps), TraceSourceError> {
-        let mut tries = 0;
+    pub async fn ask(&self, message: &PeerRequest) -> Result<(Bytes, Gaps), TraceSourceError> {
+        let (mut tried, mut was_interrupted) = (Vec::new(), false);
         loop {
-            let querier = self.next().await?;
-            tries += 1;
-            match self.connections.ask(querier, None, message).await {
-                Err(RemoteError::NoConnection { .. }) if tries < QUERIERS_TRIED => {
-                    self.joined.lost(querier)
-                }
-                Err(error) if tries < QUERIERS_TRIED && is_of_other_release(&error) => {}
-                Err(error) if retries > 0 && is_interrupted(&error) => retries -= 1,
-                answer => return answer.map_err(remote_error),
+            let querier = self.next(&tried).await?;
+            let error = match self.connections.ask(querier, None, message).await {
+                Ok(answer) => return Ok(answer),
+                Err(error) => error,
+            };
+            tried.push(querier);
+            match error {
+                _ if tried.len() == QUERIERS_TRIED => return Err(remote_error(error)),
+                RemoteError::NoConnection { .. } => self.joined.lost(querier),
+                // Only once, since the request may be what has crashed the querier.
+                _ if is_interrupted(&error) && !was_interrupted => was_interrupted = true,
+                _ if is_of_other_release(&error) || lacks_blocklist(&error) => {}
+                _ => return Err(remote_error(error)),
             }
         }
     }
 
-    /// Waits a moment for one, since queriers register periodically.
-    async fn next(&self) -> Result<SocketAddr, TraceSourceError> {
+    /// Prefers those that were not `tried`. Waits a moment for one, since queriers register periodically.
+    async fn next(&self, tried: &[SocketAddr]) -> Result<SocketAddr, TraceSourceError> {
         let since = Instant::now();
+        let is_untried = |querier: &SocketAddr| !tried.contains(querier);
         loop {
-            let queriers = self.joined.now();
+            let mut queriers = self.joined.now();
+            if queriers.iter().any(is_untried) {
+                queriers.retain(is_untried);
+            }
             if let Some(turn) = self.connections.turn(queriers.len()) {
                 return Ok(queriers[turn]);
             }
@@ -219,6 +221,12 @@ impl Queriers {
             sleep(QUERIER_STEP).await;
         }
     }
+}
+
+/// A querier that restarts at the same address gets requests before it has polled the blocklist and registered again.
+fn lacks_blocklist(error: &RemoteError) -> bool {
+    let text = Error::NotListed { why: String::new() }.to_string();
+    matches!(error, RemoteError::Failed { status, .. } if status.message.contains(&text))
 }
 
 /// Decodes what another process has found.
@@ -254,6 +262,7 @@ mod tests {
     use std::net::{IpAddr, Ipv4Addr};
     use std::ops::RangeInclusive;
 
+    use futures_util::future::join_all;
     use vivace_messages::peer_error::peer_status;
     use vivace_shards::grpc::Server;
     use vivace_shards::http::{Router, ServerOptions, serve};
@@ -310,30 +319,36 @@ mod tests {
     }
 
     #[test]
-    fn a_request_is_retried_if_its_querier_dies_but_not_if_it_reports_an_error() {
+    fn requests_fail_over_if_a_querier_dies_or_is_starting_but_not_if_the_bucket_fails() {
         const KNOWN: RangeInclusive<u8> = wire::VERSION..=wire::VERSION;
         const SECOND: Duration = Duration::from_secs(1);
-        for (dies, retries, is_answered) in [(true, 1, true), (true, 0, false), (false, 1, false)] {
+        for (fault, expected) in [("dies", 20), ("starting", 20), ("bucket", 10)] {
             let sim = Sim::new(1);
             let [first, second] = ["first", "second"].map(|name| sim.add_process(name, 1));
-            sim.start(first, || {
-                let fail = async |_| {
+            sim.start(first, move || {
+                let fail = async move |_| {
                     sleep(2 * SECOND).await;
-                    Err(peer_status(&TraceSourceError::Unavailable(
-                        "the bucket is down".into(),
-                    )))
+                    Err(peer_status(&match fault {
+                        "starting" => failed(Error::NotListed { why: fault.into() }),
+                        _ => TraceSourceError::Unavailable("the bucket is down".into()),
+                    }))
                 };
                 listen(1, peer::server(KNOWN, fail))
             });
             sim.start(second, || querier(2, KNOWN, wire::VERSION));
             sim.run_for(SECOND).unwrap();
             sim.start(Sim::MAIN, move || async move {
-                let answer = queriers(2).ask(&request(), retries).await;
-                assert_eq!(answer.is_ok(), is_answered, "{answer:?}");
+                let (queriers, request) = (queriers(2), request());
+                let answers = join_all((0..20).map(|_| queriers.ask(&request))).await;
+                assert_eq!(
+                    answers.iter().flatten().count(),
+                    expected,
+                    "{fault}: {answers:?}"
+                );
                 Ok(())
             });
             sim.run_for(SECOND).unwrap();
-            if dies {
+            if fault == "dies" {
                 sim.crash(first);
             }
             assert_eq!(sim.run_until_ended(Sim::MAIN).unwrap(), Ended::Finished);
@@ -355,7 +370,7 @@ mod tests {
             async move {
                 let queriers = queriers(releases.len() as u8);
                 for _ in 0..4 {
-                    let answer = queriers.ask(&request(), 0).await;
+                    let answer = queriers.ask(&request()).await;
                     let answer = answer.map(|(answer, _)| answer);
                     noted
                         .borrow_mut()
