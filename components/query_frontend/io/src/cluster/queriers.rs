@@ -139,6 +139,11 @@ impl Connections {
         connection
     }
 
+    /// Drops the connection to a peer, so that the next one starts without its backoff.
+    pub(crate) fn reset(&self, peer: SocketAddr) {
+        self.open.borrow_mut().remove(&peer);
+    }
+
     /// Sends an encoded [`Request`] of some level, unless the peer has announced a lower one. Returns the answer and what it lacks.
     pub(crate) async fn ask(
         &self,

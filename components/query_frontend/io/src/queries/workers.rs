@@ -26,6 +26,8 @@ const QUERIERS_TRIED: usize = 4;
 /// How long a job waits for the first querier, and how often it looks. Queriers call every 3 s.
 const QUERIER_WAIT: Duration = Duration::from_secs(7);
 const QUERIER_STEP: Duration = Duration::from_millis(50);
+/// Before a request goes to the same querier again. The socket of one that is dying accepts connections for a moment.
+const SAME_QUERIER_BACKOFF: Duration = Duration::from_millis(500);
 
 /// A result takes about so many times the bytes of its message.
 const DECODED_GROWTH: usize = 3;
@@ -192,7 +194,10 @@ impl Queriers {
             tried.push(querier);
             match error {
                 _ if tried.len() == QUERIERS_TRIED => return Err(remote_error(error)),
-                RemoteError::NoConnection { .. } => self.joined.lost(querier),
+                RemoteError::NoConnection { .. } => {
+                    self.joined.lost(querier);
+                    self.connections.reset(querier);
+                }
                 // Only once, since the request may be what has crashed the querier.
                 _ if is_interrupted(&error) && !was_interrupted => was_interrupted = true,
                 _ if is_of_other_release(&error) || lacks_blocklist(&error) => {}
@@ -207,7 +212,7 @@ impl Queriers {
         let is_untried = |querier: &SocketAddr| !tried.contains(querier);
         loop {
             let mut queriers = self.joined.now();
-            if queriers.iter().any(is_untried) {
+            if queriers.iter().any(is_untried) || since.elapsed() < SAME_QUERIER_BACKOFF {
                 queriers.retain(is_untried);
             }
             if let Some(turn) = self.connections.turn(queriers.len()) {
@@ -264,11 +269,11 @@ mod tests {
 
     use futures_util::future::join_all;
     use vivace_messages::peer_error::peer_status;
-    use vivace_shards::grpc::Server;
+    use vivace_shards::grpc::{Code, Server, Status};
     use vivace_shards::http::{Router, ServerOptions, serve};
     use vivace_shards::net::{ListenOptions, TcpListener};
     use vivace_shards::sim::{Ended, Sim};
-    use vivace_shards::{BoxError, Class, peer, shutdown};
+    use vivace_shards::{BoxError, Class, peer, shutdown, spawn};
 
     use super::*;
     use vivace_querier_io::JoinMessage;
@@ -353,6 +358,22 @@ mod tests {
             }
             assert_eq!(sim.run_until_ended(Sim::MAIN).unwrap(), Ended::Finished);
         }
+    }
+
+    #[test]
+    fn the_only_querier_is_asked_again_after_a_backoff() {
+        let run = Sim::new(1).run(|| async {
+            let began = Instant::now();
+            let answer = async move |message| match began.elapsed() < SAME_QUERIER_BACKOFF {
+                true => Err(Status::new(Code::Unavailable, "connection reset")),
+                false => Ok(message),
+            };
+            let server = peer::server(wire::VERSION..=wire::VERSION, answer);
+            let _querier = spawn(Class::Query, listen(1, server));
+            queriers(1).ask(&request()).await?;
+            Ok(())
+        });
+        assert_eq!(run.unwrap(), Ended::Finished);
     }
 
     /// Asks these queriers, each of its own release, several times.
