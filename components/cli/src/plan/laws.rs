@@ -7,16 +7,16 @@ pub const MIB: f64 = 1024.0 * 1024.0;
 pub const OTLP_BYTES: f64 = 408.0;
 /// That span in the ingest log of one process, which is a little more than in Kafka before compression; and in the bucket.
 pub const LOG_BYTES: f64 = 261.0;
-pub const BUCKET_BYTES: f64 = 64.5;
+pub const BUCKET_BYTES: f64 = 68.4;
 /// The default of `--span-bytes`: the span that `vivace-load` sends.
 pub const LOAD_SPAN_BYTES: f64 = 563.0;
 
 /// "Steady state": one process, and the part of that which is compaction.
-pub const SINGLE_CPU: f64 = 18.0;
-pub const COMPACTION_CPU: f64 = 7.0;
+pub const SINGLE_CPU: f64 = 17.2;
+pub const COMPACTION_CPU: f64 = 7.93;
 
 /// "Everyday load": one process, by the spans of a request, with the slower protocol where both were run.
-pub const REQUEST_CPU: [(f64, f64); 3] = [(500.0, 11.6), (100.0, 19.4), (10.0, 64.0)];
+pub const REQUEST_CPU: [(f64, f64); 3] = [(500.0, 11.7), (100.0, 21.3), (10.0, 70.8)];
 
 /// "Steady state": a cluster of one partition. That of live stores is for one zone, and the builder writes final blocks.
 pub const DISTRIBUTOR_CPU: f64 = 3.78;
@@ -27,16 +27,16 @@ pub const GENERATOR_CPU: f64 = 3.3;
 pub const SERIAL_CPU: f64 = 8.53;
 
 /// "Steady state", with a policy that keeps every trace, and with span metrics.
-pub const SAMPLER_CPU: f64 = 21.8;
-pub const SAMPLER_GATEWAY_CPU: f64 = 7.23;
+pub const SAMPLER_CPU: f64 = 20.6;
+pub const SAMPLER_GATEWAY_CPU: f64 = 6.45;
 
 /// "Steady state", with a cold broker. It is less at higher rates of a distributor and partition, whose batches are larger.
 pub const KAFKA_CPU: f64 = 2.99;
 
 /// "Scale": the geometric mean of the cost of a cold query for each span in its range, from projections and from a scan.
-const PROJECTED_QUERY_CPU: f64 = 0.00895;
-const SCANNED_QUERY_CPU: f64 = 0.137;
-/// One in so many spans is assumed to be scanned: recent ones, and those of queries over whole traces.
+const PROJECTED_QUERY_CPU: f64 = 0.0116;
+const SCANNED_QUERY_CPU: f64 = 0.124;
+/// One in so many spans is assumed to be scanned: recent ones, and those of queries that projections do not answer.
 pub const SCANNED_ONE_IN: f64 = 5.0;
 pub const QUERY_CPU: f64 =
     PROJECTED_QUERY_CPU + (SCANNED_QUERY_CPU - PROJECTED_QUERY_CPU) / SCANNED_ONE_IN;

@@ -41,7 +41,7 @@ fn a_million_spans_are_sized_by_the_measured_costs() {
     );
     assert_eq!(
         plan["bucket_bytes"].as_u64().unwrap() / 1_000_000_000_000,
-        107
+        114
     );
     let live =
         ["replicas", "cpus", "memory_gib", "disk_gib"].map(|key| of(&plan, "live-store", key));
@@ -57,13 +57,13 @@ fn a_million_spans_are_sized_by_the_measured_costs() {
 
 #[test]
 fn a_large_tenant_needs_larger_builders_and_small_tenants_need_compactors() {
-    for (tenants, builder_gib, compacting) in [(1, 4, 1), (50, 2, 15)] {
+    for (tenants, all, builder_gib, compacting) in [(1, 85, 4, 1), (50, 86, 2, 18)] {
         let plan = plan(&format!("--spans-per-second 1M --tenants {tenants}"));
         let components = plan["components"].as_array().unwrap().iter();
         let processes: u64 = components
             .map(|one| one["replicas"].as_u64().unwrap())
             .sum();
-        assert_eq!((processes, &plan["kafka"]["partitions"]), (85, &24.into()));
+        assert_eq!((processes, &plan["kafka"]["partitions"]), (all, &24.into()));
         assert_eq!(of(&plan, "block-builder", "memory_gib"), builder_gib);
         assert_eq!(cpus(&plan, "compactor"), compacting);
     }
@@ -92,7 +92,7 @@ fn every_process_fits_on_the_given_machines_and_they_hold_all() {
 
 #[test]
 fn one_process_costs_what_was_measured_for_its_requests() {
-    for (spans, expected) in [(2000, 25), (500, 25), (100, 33), (10, 78)] {
+    for (spans, expected) in [(2000, 24), (500, 24), (100, 34), (10, 83)] {
         let line = "--spans-per-second 1e6 --mode single --headroom 0 --queries-per-second 0";
         let plan = plan(&format!("{line} --spans-per-request {spans}"));
         assert_eq!(cpus(&plan, "all"), expected, "{spans}");
@@ -132,7 +132,7 @@ fn three_processes_take_twenty_thousand_spans_in_two_gib_each() {
     let part = "mode: scalable-single-binary\ntempo:\n  resources:\n    requests: {cpu: 2, memory: 2Gi}\n    limits: {cpu: 2, memory: 2Gi}\npersistence:\n  size: 10Gi\noverrides:";
     assert!(values.contains(part), "{values}");
 
-    assert_eq!(size(&plan(&format!("{line} 125k"))), [3, 8, 6]);
+    assert_eq!(size(&plan(&format!("{line} 125k"))), [3, 9, 6]);
     let warns = |rate| run(&format!("{line} {rate}")).1.contains("Warning");
     assert!(warns("125k") && !warns("20k"));
     assert!(warns("125k --json") && warns("125k --values -"));
