@@ -65,7 +65,7 @@ def test_pins_its_shards_and_keeps_a_trace_over_restarts(podman, image, profile,
     assert "shards=1 pinned=true" in podman("logs", "vivace")
     assert f"cpu=Some({CPU})" in podman("logs", "vivace")
     tasks = Path(f"/proc/{podman.inspect('vivace')['State']['Pid']}/task")
-    (shard,) = (task for task in tasks.iterdir() if (task / "comm").read_text() == "shard-0\n")
+    shard = next(task for task in tasks.iterdir() if (task / "comm").read_text() == "shard-0\n")
     assert f"Cpus_allowed_list:\t{CPU}\n" in (shard / "status").read_text()
     podman("healthcheck", "run", "vivace")
     traces = [send_trace()]

@@ -15,12 +15,25 @@ pub fn own() -> Result<String> {
 
 /// The CPUs that each shard may run on.
 pub fn of_shards(server: &Server) -> Result<Vec<String>> {
-    of_threads(server, "shard-")
+    let mut shards = BTreeMap::new();
+    // A thread has the name of its creator until it first runs, so the shard is the oldest thread of its name.
+    for (name, cpus) in threads(server, "shard-")? {
+        shards.entry(name).or_insert(cpus);
+    }
+    Ok(shards.into_values().collect())
 }
 
 /// The same for all threads whose names have a prefix.
 pub fn of_threads(server: &Server, prefix: &str) -> Result<Vec<String>> {
-    let mut shards = BTreeMap::new();
+    Ok(threads(server, prefix)?
+        .into_iter()
+        .map(|(_, cpus)| cpus)
+        .collect())
+}
+
+/// Names and CPUs, oldest thread first: procfs lists threads in the order of their creation.
+fn threads(server: &Server, prefix: &str) -> Result<Vec<(String, String)>> {
+    let mut threads = Vec::new();
     for thread in fs::read_dir(format!("/proc/{}/task", server.pid()))? {
         // Other threads come and go.
         let Ok(status) = fs::read_to_string(thread?.path().join("status")) else {
@@ -28,13 +41,10 @@ pub fn of_threads(server: &Server, prefix: &str) -> Result<Vec<String>> {
         };
         let name = field(&status, "Name:");
         if name.starts_with(prefix) {
-            shards.insert(
-                (name, field(&status, "Pid:")),
-                field(&status, "Cpus_allowed_list:"),
-            );
+            threads.push((name, field(&status, "Cpus_allowed_list:")));
         }
     }
-    Ok(shards.into_values().collect())
+    Ok(threads)
 }
 
 fn field(status: &str, key: &str) -> String {
