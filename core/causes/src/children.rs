@@ -15,7 +15,7 @@ pub(crate) struct Node {
     pub awaited: u32,
     /// The longest of them that answers it as a call.
     pub callee: Option<u32>,
-    /// A descendant has failed, or a call before it, or the parent whose response it writes.
+    /// A descendant has failed, or a call before it, or the parent whose response it writes or whose connection it opens.
     pub has_failure_below: bool,
     /// It repeats an attempt that its callee failed or rejected.
     pub is_retry: bool,
@@ -27,6 +27,10 @@ pub(crate) struct Node {
     pub foreground: Option<u64>,
     /// A sibling reports the same database query.
     pub is_duplicate: bool,
+    /// It only opens the connection for a call above it.
+    pub is_connect: bool,
+    /// Its children that do so.
+    pub connects: u32,
 }
 
 impl Node {
@@ -169,7 +173,7 @@ impl Children {
 
 fn pass_failures_up(spans: &[Span], nodes: &mut [Node]) {
     for mut at in (0..spans.len()).filter(|at| spans[*at].has_failed()) {
-        if spans[at].writes_response
+        if (spans[at].writes_response || nodes[at].is_connect)
             && parent_of(spans, at).is_some_and(|above| spans[above].has_failed())
         {
             nodes[at].has_failure_below = true;

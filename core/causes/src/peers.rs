@@ -15,6 +15,8 @@ const MANY_PEERS: usize = 8;
 const OUTSTANDING_SHARE: f64 = 0.3;
 /// Waits of whole minutes were asked for if this share of the messages overtakes them.
 const OVERTAKING_SHARE: f64 = 0.1;
+/// How the names of SQL spans begin. `DELETE` is also a method of HTTP.
+const SQL_VERBS: [&str; 3] = ["SELECT", "INSERT", "UPDATE"];
 
 /// The spans of each group that has a peer without spans, on both sides.
 type PeerGroups<'s> = BTreeMap<&'s Group, [Totals; 2]>;
@@ -147,28 +149,47 @@ fn drop_scheduled_waits(groups: &PeerGroups<'_>, replacements: &mut Replacements
 
 /// If several services cannot get a connection to one database, their pools are not at fault.
 fn blame_shared_databases(groups: &PeerGroups<'_>, replacements: &mut Replacements<'_>) {
-    let mut waiting: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    for (group, sides) in groups
+    let mut sql_peers: BTreeMap<&str, BTreeSet<Box<str>>> = BTreeMap::new();
+    for (own, group) in replacements
         .iter()
-        .filter(|(group, _)| group.role == Role::Pool && !group.peer.is_empty())
+        .filter_map(|(own, group)| Some((*own, group.as_ref()?)))
     {
-        if ratio(sides[1].time, sides[1].calls)
-            > 2.0 * ratio(sides[0].time, sides[0].calls) + NOISE_TIME
+        if own.role == Role::External
+            && SQL_VERBS
+                .iter()
+                .any(|verb| own.operation.name.starts_with(verb))
         {
-            waiting
-                .entry(&group.peer)
+            sql_peers
+                .entry(&own.operation.service)
                 .or_default()
-                .insert(&group.operation.service);
+                .insert(group.peer.clone());
         }
     }
-    for (own, replacement) in replacements {
-        if let Some(group) = replacement
-            && own.role == Role::Pool
+    // JDBC's pools name no database, but most services have only one.
+    let database_of = |pool: &Group| match sql_peers.get(&*pool.operation.service) {
+        _ if pool.role != Role::Pool => None,
+        _ if !pool.peer.is_empty() => Some(pool.peer.clone()),
+        peers => peers.filter(|peers| peers.len() == 1)?.first().cloned(),
+    };
+    let mut waiting: BTreeMap<Box<str>, BTreeSet<&str>> = BTreeMap::new();
+    for ((own, sides), group) in groups.iter().zip(replacements.values()) {
+        if let Some(database) = group.as_ref().and_then(database_of)
+            && ratio(sides[1].time, sides[1].calls)
+                > 2.0 * ratio(sides[0].time, sides[0].calls) + NOISE_TIME
+        {
+            waiting
+                .entry(database)
+                .or_default()
+                .insert(&own.operation.service);
+        }
+    }
+    for group in replacements.values_mut().flatten() {
+        if let Some(database) = database_of(group)
             && waiting
-                .get(&*own.peer)
+                .get(&database)
                 .is_some_and(|services| services.len() > 1)
         {
-            group.role = Role::External;
+            (group.role, group.peer) = (Role::External, database);
         }
     }
 }

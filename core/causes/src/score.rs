@@ -193,8 +193,10 @@ pub(crate) fn services<'e, 's>(
         edge.shifts += one.shift * one.calls;
         edge.calls += one.calls;
         edge.impact += if one.shift > 0.0 { one.impact } else { 0.0 };
-        edge.is_shifted |=
-            one.is_shifted() && !one.is_noise && one.values[1] - one.values[0] >= least_delay;
+        edge.is_shifted |= one.is_shifted()
+            && !one.is_noise
+            && !one.is_background
+            && one.values[1] - one.values[0] >= least_delay;
         edge.is_external |= role == Role::External && one.is_shifted();
         if caller != one.blamed && one.is_notable() {
             services.entry(caller).or_default().evidence.push(one);

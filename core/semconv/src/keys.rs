@@ -44,11 +44,15 @@ pub const MESSAGING_DESTINATION: [&str; 2] =
     ["messaging.destination.name", "messaging.destination"];
 /// The pattern of a destination whose name has an ID in it.
 pub const MESSAGING_DESTINATION_TEMPLATE: &str = "messaging.destination.template";
-/// True for a destination with a generated name.
-pub const MESSAGING_GENERATED_DESTINATION: [&str; 3] = [
+/// True for a destination with a generated name. The older `messaging.temp_destination` says nothing: pika always sets it.
+pub const MESSAGING_GENERATED_DESTINATION: [&str; 2] = [
     "messaging.destination.temporary",
     "messaging.destination.anonymous",
-    "messaging.temp_destination",
+];
+/// At RabbitMQ's default exchange, it is the name of the queue.
+pub const RABBITMQ_ROUTING_KEY: [&str; 2] = [
+    "messaging.rabbitmq.destination.routing_key",
+    "messaging.rabbitmq.routing_key",
 ];
 pub const MESSAGING_PARTITION: [&str; 3] = [
     "messaging.destination.partition.id",

@@ -190,6 +190,29 @@ fn track_of(series: &[(&Series, &Cells)], timeline: &Timeline, data: Period) -> 
     ))
 }
 
+/// Returns the share of requests that an operation fails, which also shows the time in which it has no spans.
+fn failed_requests_track(
+    series: &[(&Series, &Cells)],
+    timeline: &Timeline,
+    data: Period,
+) -> Option<Rc<Track>> {
+    let of_roots = Vec::from_iter(series.iter().filter_map(|((operation, root), own)| {
+        let mut cells = timeline
+            .series
+            .get(&(root.clone(), root.clone()))
+            .filter(|_| operation != root)?
+            .clone();
+        for (interval, requests) in &mut cells {
+            let found = own.binary_search_by_key(interval, |cell| cell.0);
+            requests.harm.failed_requests = found.map_or(0, |at| own[at].1.harm.failed_requests);
+            requests.failed = requests.harm.failed_requests.into();
+        }
+        Some(cells)
+    }));
+    let track = Track::new(of_roots.iter(), timeline.shift(), least_seconds(data));
+    (track.len() > 0).then(|| Rc::new(track))
+}
+
 /// Returns the track of the whole durations for one of own times.
 fn durations_of(
     own: &Operation,
@@ -249,6 +272,14 @@ pub(super) fn clear_signs(timelines: &[(Summary, Coverage)], data: Period) -> Ve
                     .iter()
                     .flat_map(|&signal| search(&track, signal)),
             );
+            // Some spans exist only if they fail, such as Netty's `CONNECT`.
+            if operation.kind <= CONSUMER
+                && track.failed_requests(track.all()) > 0.5
+                && own.iter().all(|sign| sign.rise.signal != Signal::Errors)
+                && let Some(requests) = failed_requests_track(series, timeline, data)
+            {
+                own.extend(search(&requests, Signal::Errors));
+            }
             if operation.kind & QUEUE_TIME == 0
                 && let Some(slow) = tails::slow_spans(&track)
             {

@@ -20,8 +20,11 @@ pub(super) fn gather<'s>(compared: &Compared<'s>) -> Vec<Evidence<'s>> {
     let operations = compared
         .timings
         .chunk_by(|a, b| a.key.operation == b.key.operation);
-    let mut all = Vec::from_iter(operations.filter_map(|rows| errors(compared, rows)));
-    let failed_requests = compared.added_failures().unwrap_or(f64::INFINITY);
+    let failed_requests = compared.added_failures();
+    let more_requests_fail = failed_requests > Some(0.0);
+    let mut all =
+        Vec::from_iter(operations.filter_map(|rows| errors(compared, rows, more_requests_fail)));
+    let failed_requests = failed_requests.unwrap_or(f64::INFINITY);
     for one in &mut all {
         one.impact = HANDLED_ERROR * one.added
             + FAILURE_WEIGHT * FAILED_REQUEST * one.added.min(failed_requests);
@@ -65,13 +68,18 @@ impl Failures {
 }
 
 /// By operation, not by group: a call that nobody answers has lost its peer.
-fn errors<'s>(compared: &Compared<'s>, rows: &[Row<'s, Group, Timing>]) -> Option<Evidence<'s>> {
+fn errors<'s>(
+    compared: &Compared<'s>,
+    rows: &[Row<'s, Group, Timing>],
+    more_requests_fail: bool,
+) -> Option<Evidence<'s>> {
     let rows = rows.iter().filter(|row| !row.key.is_second_observation());
     let mut all = Failures::default();
     rows.clone().for_each(|row| all.add(row));
     if all.failed == [0; 2] {
         return None;
     }
+    let has_never_succeeded = all.failed[0] >= all.weights[0].sum;
     let mut groups: BTreeMap<&'s Group, (Failures, Examples)> = BTreeMap::new();
     for row in rows.clone() {
         let (failures, examples) = groups.entry(row.key).or_default();
@@ -80,7 +88,10 @@ fn errors<'s>(compared: &Compared<'s>, rows: &[Row<'s, Group, Timing>]) -> Optio
             examples.add(&observed.failures);
         }
     }
-    let added = |own: &Failures| own.failed[1] as f64 - own.weights[1].sum as f64 * own.share(0);
+    let added = |own: &Failures| match has_never_succeeded {
+        true => own.failed[1] as f64,
+        false => own.failed[1] as f64 - own.weights[1].sum as f64 * own.share(0),
+    };
     let worst = groups
         .iter()
         .max_by(|a, b| added(&a.1.0).total_cmp(&added(&b.1.0)));
@@ -108,6 +119,15 @@ fn errors<'s>(compared: &Compared<'s>, rows: &[Row<'s, Group, Timing>]) -> Optio
     let mut strata: BTreeMap<usize, Failures> = BTreeMap::new();
     for row in rows.filter(|row| !is_alone || row.key == group || row.key.called() == peer) {
         strata.entry(row.stratum).or_default().add(row);
+    }
+    // An operation that is new, or is only reported when it fails, has no error ratio that could rise. The share of requests
+    // in which it fails can. That also rises if it was renamed, but then no more requests fail.
+    if more_requests_fail && has_never_succeeded {
+        for (&stratum, failures) in &mut strata {
+            failures.weights = compared.requests[stratum]
+                .each_ref()
+                .map(|side| side.weights.clone());
+        }
     }
     let (mut events, mut failed, mut calls) = (Events::default(), [0.0_f64; 2], 0.0_f64);
     for stratum in strata.values() {

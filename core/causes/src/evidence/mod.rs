@@ -58,6 +58,8 @@ pub(crate) struct Evidence<'s> {
     pub impact: f64,
     /// The share of `added` that requests or messages have gained. A call that runs beside a longer one delays nothing.
     pub felt: f64,
+    /// Its requests have slowed, but by far less, and do not wait for it. So something else has harmed them.
+    pub is_background: bool,
     /// The nanoseconds that it adds to a request that has the operation, and those of such a request in the baseline. 0 for errors.
     pub own_requests: [f64; 2],
     /// The weight of the observed spans.
@@ -98,6 +100,7 @@ impl<'s> Evidence<'s> {
             added: 0.0,
             impact: 0.0,
             felt: 1.0,
+            is_background: false,
             own_requests: [0.0; 2],
             calls: 0.0,
             is_tail: false,
@@ -187,21 +190,25 @@ pub(crate) fn gather<'s>(compared: &Compared<'s>) -> [Vec<Evidence<'s>>; 2] {
 /// Time off the critical path is harm as far as the requests and messages of its traces have gained it.
 fn note_what_is_felt(compared: &Compared<'_>, requests: &[Evidence<'_>], all: &mut [Evidence<'_>]) {
     let mut gained = vec![0.0; compared.strata.len()];
+    let mut has_slowed = vec![false; compared.strata.len()];
     for (request, group) in requests.iter().filter_map(|one| Some((one, one.group?))) {
-        rows_with(&compared.durations, group)
-            .iter()
-            .for_each(|row| gained[row.stratum] += request.added);
+        for row in rows_with(&compared.durations, group) {
+            gained[row.stratum] += request.added;
+            has_slowed[row.stratum] |= request.is_notable();
+        }
     }
     for one in all
         .iter_mut()
         .filter(|one| !requests.is_empty() && one.is_notable())
     {
-        let gained: f64 = one
-            .added_by_stratum(compared)
-            .keys()
-            .map(|stratum| gained[*stratum])
-            .sum();
+        let strata = one.added_by_stratum(compared);
+        let gained: f64 = strata.keys().map(|stratum| gained[*stratum]).sum();
         one.felt = (gained.max(one.impact) / one.added).min(1.0);
+        one.is_background =
+            one.felt < 2.0 * OFF_PATH && strata.keys().any(|stratum| has_slowed[*stratum]);
+        if one.is_background {
+            one.impact = one.impact.min(OFF_PATH * gained);
+        }
     }
 }
 

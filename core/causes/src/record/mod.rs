@@ -171,6 +171,7 @@ impl Recorder {
             operation: self.operations.row((span.service, span.name, span.kind)).0,
             ..Node::default()
         }));
+        self.mark_connects(spans);
         self.children.examine(spans, &mut self.nodes);
         mark_duplicate_queries(spans, &mut self.nodes, &mut self.database_calls);
         let all = || spans.iter().zip(&self.nodes);
@@ -207,7 +208,13 @@ impl Recorder {
             None if self.purpose(span) == SpanPurpose::PoolWait => {
                 (Role::Pool, span.peer, self_time)
             }
-            None if is_outgoing && node.awaited == 0 && span.peer != Name::default() => {
+            None if let Some(peer) = self.connected_peer(spans, at) => {
+                (Role::External, peer, self_time)
+            }
+            None if is_outgoing
+                && node.awaited <= node.connects
+                && span.peer != Name::default() =>
+            {
                 (Role::External, span.peer, self_time)
             }
             None if span.has_failed() && !span.is_error => {
@@ -226,6 +233,8 @@ impl Recorder {
         }
         let wait = QueueWait::before(spans, at, self.dialect);
         let is_current = self.dialect == SummaryDialect::Current;
+        let begins_trace =
+            span.kind == CONSUMER && (is_root || self.follows_unnamed_poll(spans, at));
         let mut observe_again = |role: Role, peer: Name, time: u64, has_failed: bool| {
             self.add_time(
                 ((node.operation, role, peer), stratum),
@@ -245,7 +254,7 @@ impl Recorder {
         }
         if is_current && (is_root || span.kind == CONSUMER) {
             // A consumer that begins its own trace is matched with its producers by the queue.
-            let queue = if is_root && span.kind == CONSUMER {
+            let queue = if begins_trace {
                 span.peer
             } else {
                 Name::default()

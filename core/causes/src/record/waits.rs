@@ -4,7 +4,7 @@ use vivace_semconv::{
     CONNECT_NAMES, has_queue_time, is_poll_name, is_pool_wait_name, may_receive_from,
 };
 
-use super::{Name, Recorder, Span};
+use super::{Name, Parent, Recorder, Span};
 use crate::children::parent_of;
 use crate::summary::{CLIENT, CONSUMER, INTERNAL, PRODUCER, Role, SERVER, SummaryDialect};
 
@@ -118,6 +118,45 @@ impl Recorder {
             }
             (Some(purpose), _) => *purpose,
         }
+    }
+
+    /// Marks the nodes of spans such as `tcp.connect` below a client span.
+    pub(super) fn mark_connects(&mut self, spans: &[Span]) {
+        for (at, span) in spans.iter().enumerate() {
+            if self.purpose(span) == SpanPurpose::Connect
+                && span.database == Name::default()
+                && let Some(above) = parent_of(spans, at)
+                && matches!(
+                    (self.purpose(&spans[above]), spans[above].kind),
+                    (SpanPurpose::Connect, _) | (SpanPurpose::Work | SpanPurpose::Poll, CLIENT)
+                )
+            {
+                self.nodes[at].is_connect = true;
+                self.nodes[above].connects += 1;
+            }
+        }
+    }
+
+    /// Returns the peer without spans that a span opens a connection to. A DNS lookup is a client of another server.
+    #[inline]
+    pub(super) fn connected_peer(&self, spans: &[Span], at: usize) -> Option<Name> {
+        if !self.nodes[at].is_connect || spans[at].kind == CLIENT {
+            return None;
+        }
+        let call = ancestors(spans, at).find(|above| !self.nodes[*above].is_connect)?;
+        Some(spans[call].peer)
+            .filter(|peer| *peer != Name::default() && self.nodes[call].callee.is_none())
+    }
+
+    /// Returns whether the parent of a span is a root that polls, and is not itself the consumer of a named queue.
+    pub(super) fn follows_unnamed_poll(&self, spans: &[Span], at: usize) -> bool {
+        parent_of(spans, at)
+            .map(|above| &spans[above])
+            .is_some_and(|poll| {
+                poll.parent == Parent::Root
+                    && (poll.kind != CONSUMER || poll.peer == Name::default())
+                    && self.purpose(poll) == SpanPurpose::Poll
+            })
     }
 
     /// Returns whether a root, in the spans that [`Self::without_idle_time`] gives, serves nobody.

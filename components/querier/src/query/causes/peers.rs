@@ -3,8 +3,9 @@
 use vivace_causes::{Name, Recorder, SummaryDialect};
 use vivace_columns::{Bitmap, CellKind, Chunk, Column, Level, Strings, elements_of};
 use vivace_semconv::keys::{
-    DATABASE_SYSTEM, HOST, MESSAGING_DESTINATION_TEMPLATE, MESSAGING_GENERATED_DESTINATION,
-    MESSAGING_SYSTEM, SERVER_PORT, URL,
+    DATABASE_SYSTEM, HOST, MESSAGING_DESTINATION, MESSAGING_DESTINATION_TEMPLATE,
+    MESSAGING_GENERATED_DESTINATION, MESSAGING_SYSTEM, NETWORK_PEER_ADDRESS, RABBITMQ_ROUTING_KEY,
+    SERVER_PORT, URL,
 };
 use vivace_semconv::{PEER_NAME, is_ambiguous_name, overloads, url_host, url_port};
 use vivace_traceql::Intrinsic;
@@ -29,7 +30,8 @@ pub(super) fn peer_columns() -> Vec<Column> {
         .into_iter()
         .chain(URL)
         .chain(SERVER_PORT)
-        .chain([MESSAGING_DESTINATION_TEMPLATE])
+        .chain([MESSAGING_DESTINATION_TEMPLATE, NETWORK_PEER_ADDRESS])
+        .chain(RABBITMQ_ROUTING_KEY)
         .chain(MESSAGING_GENERATED_DESTINATION)
         .chain(overloads().map(|(key, _)| key));
     keys.map(attribute).chain([SCOPE]).collect()
@@ -92,7 +94,11 @@ pub(super) struct PeerReader<'c> {
     /// The host and the port of each URL.
     urls: Vec<Texts<'c, (Name, Option<u16>)>>,
     ports: Vec<Texts<'c, ()>>,
+    addresses: Option<Texts<'c, Name>>,
     templates: Option<Texts<'c, Name>>,
+    routing_keys: Vec<Texts<'c, Name>>,
+    /// Whether each destination is RabbitMQ's default exchange.
+    exchanges: Vec<Texts<'c, bool>>,
     /// The spans whose destination has a generated name.
     generated: Bitmap,
     databases: Vec<Texts<'c, Name>>,
@@ -124,6 +130,9 @@ impl<'c> PeerReader<'c> {
                 .collect(),
             ports: columns(chunk, &SERVER_PORT),
             templates: Texts::new(chunk, &attribute(MESSAGING_DESTINATION_TEMPLATE)),
+            addresses: Texts::new(chunk, &attribute(NETWORK_PEER_ADDRESS)),
+            routing_keys: columns(chunk, &RABBITMQ_ROUTING_KEY),
+            exchanges: columns(chunk, &MESSAGING_DESTINATION),
             generated: spans_with(chunk, &MESSAGING_GENERATED_DESTINATION, &is_set),
             urls: columns(chunk, &URL),
             databases: columns(chunk, &DATABASE_SYSTEM),
@@ -152,7 +161,11 @@ impl<'c> PeerReader<'c> {
         recorder: &mut Recorder,
     ) -> Option<Name> {
         let is_current = recorder.dialect == SummaryDialect::Current;
-        if is_current && let Some(name) = self.generated_destination(row, recorder) {
+        if is_current
+            && let Some(name) = self
+                .generated_destination(row, recorder)
+                .or_else(|| self.queue_of_default_exchange(row, recorder))
+        {
             return Some(name);
         }
         let (mut name, port) = match self.named(row, recorder) {
@@ -177,7 +190,11 @@ impl<'c> PeerReader<'c> {
                 };
                 self.urls
                     .iter_mut()
-                    .find_map(|texts| texts.get(row, &mut address))?
+                    .find_map(|texts| texts.get(row, &mut address))
+                    .or_else(|| {
+                        let addresses = self.addresses.as_mut().filter(|_| is_current);
+                        Some((name_of(addresses, row, recorder)?, None))
+                    })?
             }
         };
         if let Some(port) = port.filter(|_| is_current) {
@@ -193,6 +210,21 @@ impl<'c> PeerReader<'c> {
                 .contains(row)
                 .then(|| first_name(&mut self.brokers, row, recorder))?
         })
+    }
+
+    fn queue_of_default_exchange(&mut self, row: u32, recorder: &mut Recorder) -> Option<Name> {
+        if self.routing_keys.is_empty() {
+            return None;
+        }
+        let is_default = |name: &[u8]| matches!(name, b"<default>" | b"amq.default");
+        match self
+            .exchanges
+            .iter_mut()
+            .find_map(|texts| texts.get(row, is_default))
+        {
+            Some(false) => None,
+            Some(true) | None => first_name(&mut self.routing_keys, row, recorder),
+        }
     }
 
     /// Returns the first of `names` that a span has.
