@@ -68,6 +68,12 @@ pub fn is_interrupted(error: &RemoteError) -> bool {
             && status.metadata().is_none_or(|all| !all.contains_key(ERROR_KIND_HEADER)))
 }
 
+/// Whether the other process has declined a request because it is shutting down gracefully.
+pub fn is_stopping(error: &RemoteError) -> bool {
+    is_interrupted(error)
+        && matches!(error, RemoteError::Failed { status, .. } if status.message.ends_with("server is stopping"))
+}
+
 /// Whether the other process could not parse a request.
 pub fn is_unknown_request(error: &RemoteError) -> bool {
     matches!(error, RemoteError::Failed { status, .. } if status.code == Code::InvalidArgument)

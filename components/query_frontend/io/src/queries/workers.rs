@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use vivace_boxed::boxed;
-use vivace_messages::peer_error::{is_interrupted, is_of_other_release, remote_error};
+use vivace_messages::peer_error::{is_interrupted, is_of_other_release, is_stopping, remote_error};
 use vivace_messages::{Message, ask_error, offload_if_large};
 use vivace_protocol::internal::{Gaps, QueryJob, Request, Source, wire};
 use vivace_querier::{Error, FoundMemory, JobAnswer, Querier, job_shards};
@@ -198,6 +198,7 @@ impl Queriers {
                     self.joined.lost(querier);
                     self.connections.reset(querier);
                 }
+                _ if is_stopping(&error) => {}
                 // Only once, since the request may be what has crashed the querier.
                 _ if is_interrupted(&error) && !was_interrupted => was_interrupted = true,
                 _ if is_of_other_release(&error) || lacks_blocklist(&error) => {}
@@ -301,18 +302,20 @@ mod tests {
 
     fn queriers(count: u8) -> Queriers {
         let joined = Arc::<Joined>::default();
+        (1..=count).for_each(|number| register(&joined, number));
+        Queriers {
+            joined,
+            connections: Connections::new(Class::Query, None),
+        }
+    }
+
+    fn register(joined: &Joined, number: u8) {
         let joining = JoinMessage {
             address: None,
             port: PORT,
             leaves: false,
         };
-        for number in 1..=count {
-            joined.heard(address(number), &joining).unwrap();
-        }
-        Queriers {
-            joined,
-            connections: Connections::new(Class::Query, None),
-        }
+        joined.heard(address(number), &joining).unwrap();
     }
 
     fn request() -> PeerRequest {
@@ -358,6 +361,41 @@ mod tests {
             }
             assert_eq!(sim.run_until_ended(Sim::MAIN).unwrap(), Ended::Finished);
         }
+    }
+
+    #[test]
+    fn a_request_outlives_the_graceful_shutdown_of_two_queriers() {
+        const KNOWN: RangeInclusive<u8> = wire::VERSION..=wire::VERSION;
+        const SECOND: Duration = Duration::from_secs(1);
+        let sim = Sim::new(1);
+        let processes = ["first", "second", "third"].map(|name| sim.add_process(name, 1));
+        for (number, &process) in (1..).zip(&processes[..2]) {
+            let never_answers = async |_| std::future::pending().await;
+            sim.start(process, move || async move {
+                let _sigterm = spawn(Class::Query, async move {
+                    sleep(10 * SECOND * u32::from(number)).await;
+                    shutdown::trigger("SIGTERM");
+                });
+                listen(number, peer::server(KNOWN, never_answers)).await
+            });
+        }
+        sim.start(processes[2], || querier(3, KNOWN, wire::VERSION));
+        sim.run_for(SECOND).unwrap();
+        sim.start(Sim::MAIN, || async {
+            let (queriers, request) = (queriers(3), request());
+            let joined = Arc::clone(&queriers.joined);
+            let _heartbeats = spawn(Class::Query, async move {
+                for _ in 0..60 {
+                    sleep(SECOND).await;
+                    register(&joined, 2);
+                    register(&joined, 3);
+                }
+            });
+            let answers = join_all((0..30).map(|_| queriers.ask(&request))).await;
+            assert!(answers.iter().all(Result::is_ok), "{answers:?}");
+            Ok(())
+        });
+        assert_eq!(sim.run_until_ended(Sim::MAIN).unwrap(), Ended::Finished);
     }
 
     #[test]
