@@ -178,7 +178,7 @@ impl Inner {
     async fn copy_for(
         &self,
         job: &Arc<QueryJob>,
-        cached: &CachedResult,
+        cached: &Arc<CachedResult>,
         cost: Cost,
     ) -> Result<JobAnswer, TraceSourceError> {
         let (plan, mut memory) = (self.plan(job)?, FoundMemory::default());
@@ -195,7 +195,11 @@ impl Inner {
                 }
                 JobOutput::Traces(copies)
             }
-            (found, _) => found.clone(),
+            _ => {
+                let shared = Arc::clone(cached);
+                offload_if_large(cached.bytes as usize, move || shared.partial.found.clone())
+                    .await?
+            }
         };
         Ok(JobAnswer {
             partial: Partial {
