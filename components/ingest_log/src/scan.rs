@@ -18,9 +18,14 @@ pub struct ValidFrame {
 
 /// How many zeros there are at the beginning, in multiples of 8.
 fn zeros(piece: &[u8]) -> usize {
-    let (blocks, _) = piece.as_chunks::<64>();
-    let is_zero = |block: &&[u8; 64]| **block == [0; 64];
-    let zeros = 64 * blocks.iter().take_while(is_zero).count();
+    // Each comparison is a call of `memcmp`, so blocks are large.
+    static ZERO_BLOCK: [u8; 1024] = [0; _];
+    let (blocks, _) = piece.as_chunks::<1024>();
+    let zeros = ZERO_BLOCK.len()
+        * blocks
+            .iter()
+            .take_while(|block| **block == ZERO_BLOCK)
+            .count();
     let (steps, _) = piece[zeros..].as_chunks::<{ ALIGN as usize }>();
     let steps = steps
         .iter()
