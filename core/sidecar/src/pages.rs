@@ -24,10 +24,26 @@ fn checksum(page: &[u8], section_hash: u64, number: u64) -> [u8; 8] {
     xxh64(page, section_hash.wrapping_add(number)).to_le_bytes()
 }
 
-pub(crate) fn append(section: &[u8], section_hash: u64, out: &mut Vec<u8>) {
-    for (number, page) in (0..).zip(section.chunks(PAGE_BYTES as usize)) {
-        out.extend_from_slice(page);
-        out.extend_from_slice(&checksum(page, section_hash, number));
+/// Appends the section that these parts make together.
+pub(crate) fn append(parts: &[&[u8]], section_hash: u64, out: &mut Vec<u8>) {
+    let (mut parts, mut rest) = (parts.iter(), &[][..]);
+    for number in 0.. {
+        let start = out.len();
+        let mut missing = PAGE_BYTES as usize;
+        while missing > 0 {
+            if rest.is_empty() {
+                let Some(part) = parts.next() else { break };
+                rest = part;
+            }
+            let taken;
+            (taken, rest) = rest.split_at(rest.len().min(missing));
+            out.extend_from_slice(taken);
+            missing -= taken.len();
+        }
+        if out.len() == start {
+            return;
+        }
+        out.extend(checksum(&out[start..], section_hash, number));
     }
 }
 
@@ -62,5 +78,30 @@ impl Entry {
             }
         }
         Ok(bytes.into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pages_do_not_depend_on_how_a_section_is_divided() {
+        for length in [0, 1, 2048, 4096, 5000] {
+            let section = Vec::from_iter((0..length).map(|at| (at % 251) as u8));
+            let mut expected = vec![9];
+            for (number, page) in (0..).zip(section.chunks(PAGE_BYTES as usize)) {
+                expected.extend([page, &checksum(page, 7, number)].concat());
+            }
+            for size in [1, 700, 2048, 2049, 9000] {
+                let mut out = vec![9];
+                append(
+                    &Vec::from_iter(section.chunks(size).flat_map(|part| [part, &[]])),
+                    7,
+                    &mut out,
+                );
+                assert_eq!(out, expected, "{length} bytes in parts of {size}");
+            }
+        }
     }
 }

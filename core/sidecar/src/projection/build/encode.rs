@@ -16,6 +16,7 @@ use crate::projection::limits::{
 };
 use crate::projection::name::Name;
 use crate::projection::run::{LEFT_OUT, NEXT_DICTIONARY, kind_of};
+use crate::writer::SectionParts;
 
 /// What a column takes for one group.
 pub(super) struct GroupCost {
@@ -212,7 +213,7 @@ impl EncodedColumn {
     }
 
     /// Appends the column's record to `records`, and what does not fit into it to `data`.
-    pub fn write(self, name: &[u8], records: &mut Vec<u8>, data: &mut Vec<u8>) {
+    pub fn write(self, name: &[u8], records: &mut Vec<u8>, data: &mut SectionParts) {
         let mut directory = Vec::new();
         put(&mut directory, self.dictionary_sizes.len() as u64);
         self.dictionary_sizes
@@ -228,8 +229,8 @@ impl EncodedColumn {
                 put(&mut directory, bytes.len() as u64);
                 directory.extend(bytes);
             } else {
-                put(&mut directory, data.len() as u64 + 1);
-                data.extend(bytes);
+                put(&mut directory, data.bytes() as u64 + 1);
+                data.push(bytes);
             }
         }
         directory.extend(self.entries);

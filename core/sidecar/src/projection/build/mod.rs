@@ -143,17 +143,16 @@ impl ProjectionBuilder {
             && let Some(sections) =
                 sections::encode(*segment, &pages, id_pages, budget as usize, pause).await
         {
-            for (id, section) in at.sections().into_iter().zip(sections) {
-                out.push(id, &section);
-                pause().await;
-            }
+            let mut all = Vec::from_iter(at.sections().into_iter().zip(sections));
             if let Some(tree) = tree
                 && let Some(sections) = tree.encode(&pages, pause).await
             {
-                for (id, section) in at.tree_sections().into_iter().zip(sections) {
-                    out.push(id, &section);
-                    pause().await;
-                }
+                all.extend(at.tree_sections().into_iter().zip(sections));
+            }
+            out.reserve(all.iter().map(|(_, section)| section.bytes()));
+            for (id, section) in all {
+                out.push_parts(id, &section);
+                pause().await;
             }
             self.index.segments.push(at);
             self.has_failed = self.index.segments.len() == SEGMENTS;

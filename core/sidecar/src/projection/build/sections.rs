@@ -18,6 +18,7 @@ use crate::projection::limits::{BUCKETS, PAGE_OWNERS};
 use crate::projection::name::bucket_of;
 use crate::projection::packed::{Ascending, Packed};
 use crate::projection::{Head, IdPage};
+use crate::writer::SectionParts;
 
 /// How often columns are encoded to meet the budget. Groups share dictionaries, so leaving some out can save less than expected.
 const ATTEMPTS: usize = 6;
@@ -32,7 +33,7 @@ pub(super) async fn encode(
     id_pages: Vec<IdPage>,
     budget: usize,
     pause: Pause,
-) -> Option<[Vec<u8>; 3]> {
+) -> Option<[SectionParts; 3]> {
     let mut head = Head {
         has_child_counts: segment.has_child_counts,
         first_second: split_time(*segment.at.starts.start()).0,
@@ -47,14 +48,13 @@ pub(super) async fn encode(
         .iter()
         .map(|column| Some((column.name.encode()?, column.name.is_essential())));
     let names: Vec<(Vec<u8>, bool)> = names.collect::<Option<_>>()?;
-    let fixed = data.len()
+    let fixed = data.bytes()
         + head.encode().len()
         + names
             .iter()
             .map(|(name, _)| name.len() + RECORD_BYTES)
             .sum::<usize>();
     let encoded = encode_columns(columns, pages, budget.checked_sub(fixed)?, pause).await?;
-    data.reserve_exact(encoded.iter().map(EncodedColumn::bytes).sum());
     let (count, mut essential) = ((4 * names.len()).clamp(1, BUCKETS), Vec::new());
     let mut buckets = vec![Vec::new(); count];
     for ((name, is_essential), column) in names.into_iter().zip(encoded) {
@@ -75,7 +75,7 @@ pub(super) async fn encode(
     head.essential = essential.into();
     let head = head.encode();
     Head::decode(head.clone().into()).ok()?;
-    Some([head, directories, data])
+    Some([head.into(), directories.into(), data])
 }
 
 /// Adds the pages of spans to the head, and returns their data.
@@ -84,7 +84,7 @@ async fn encode_spans(
     pages: &[SortedPages],
     head: &mut Head,
     pause: Pause,
-) -> Option<Vec<u8>> {
+) -> Option<SectionParts> {
     let sorted: Vec<_> = streams
         .iter()
         .map(|log| log.sorted(&pages[Level::Span as usize]))
@@ -93,7 +93,7 @@ async fn encode_spans(
         .iter()
         .map(|runs| runs.chunk_by(|a, b| a.0 == b.0))
         .collect();
-    let (mut data, mut cells) = (Vec::new(), <[RunCells; 4]>::default());
+    let (mut all, mut cells) = (SectionParts::default(), <[RunCells; 4]>::default());
     for _ in 0..head.owners(Level::Span).len() {
         for ((log, runs), cells) in streams.iter().zip(&mut by_page).zip(&mut cells) {
             log.read(runs.next()?, cells)?;
@@ -111,16 +111,18 @@ async fn encode_spans(
                 *place = (table.firsts[page as usize] + *place as u32 % PAGE_OWNERS).into();
             }
         }
+        let mut data = Vec::new();
         head.pages.push(SpanPage {
-            offset: data.len() as u64,
+            offset: all.bytes() as u64,
             rows: Ascending::pack(rows, &mut data),
             seconds: Packed::pack(seconds, &mut data),
             resources: Packed::pack(resources, &mut data),
             scopes: Packed::pack(scopes, &mut data),
         });
+        all.push(data);
         pause().await;
     }
-    Some(data)
+    Some(all)
 }
 
 pub(super) async fn encode_columns(

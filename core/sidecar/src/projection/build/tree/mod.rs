@@ -19,6 +19,7 @@ use super::sections::encode_columns;
 use crate::projection::limits::*;
 use crate::projection::name::Name;
 use crate::projection::tree::{JoinRecordWriter, SpanLocation, TreeField, TreeHead};
+use crate::writer::SectionParts;
 
 pub(super) struct TreeBuilder {
     first_row: u32,
@@ -227,7 +228,7 @@ impl TreeBuilder {
     }
 
     /// Returns the head, the data and the join records. None: the tree exceeds its budget.
-    pub async fn encode(self, pages: &[SortedPages], pause: Pause) -> Option<[Vec<u8>; 3]> {
+    pub async fn encode(self, pages: &[SortedPages], pause: Pause) -> Option<[SectionParts; 3]> {
         let stored_pages = &pages[Level::Span as usize].numbers;
         let mut head = TreeHead {
             parent_pages: self.sorted_parent_pages(stored_pages),
@@ -244,11 +245,12 @@ impl TreeBuilder {
             pause,
         )
         .await?;
-        let (mut directories, mut data) = (Vec::new(), Vec::new());
+        let mut directories = Vec::new();
+        let mut data = SectionParts::default();
         for (field, column) in TreeField::ALL.into_iter().zip(encoded) {
             column.write(&[field as u8], &mut directories, &mut data);
         }
         head.directories = directories.into();
-        Some([head.encode(), data, records])
+        Some([head.encode().into(), data, records.into()])
     }
 }
