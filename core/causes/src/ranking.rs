@@ -13,7 +13,7 @@ use crate::harm::{Harm, Severity};
 use crate::limits::{COMPARISONS, MIN_TRACES};
 use crate::report::{Cause, Finding, FindingDetail, FindingType, Report, SECOND, Status};
 use crate::strata::Compared;
-use crate::summary::Summary;
+use crate::summary::{INTERNAL, Summary};
 use crate::sums::ratio;
 use crate::{breakdown, describe, impact, noise, peers, score};
 
@@ -222,6 +222,13 @@ fn report<'s>(
             .first()
             .map(|first| callers(compared, &first.evidence[0].operation.service))
             .unwrap_or_default(),
+        is_ambiguous_in_timeline: scored.first().is_some_and(|first| {
+            let first = first.evidence[0];
+            let mut rows = compared.timings_of(first.operation).iter();
+            rows.any(|row| !row.key.is_second_observation() && row.key.called() != first.peer)
+                || first.detail == Some(FindingDetail::ConnectionPool)
+                    && first.operation.kind == INTERNAL
+        }),
         minor,
         error_ratio: impact::error_ratio(compared, 1),
         baseline_error_ratio: impact::error_ratio(compared, 0),

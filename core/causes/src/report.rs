@@ -90,6 +90,9 @@ pub struct Report {
     /// The services that call the first cause, directly or through others.
     #[serde(skip)]
     pub(crate) callers: BTreeSet<Box<str>>,
+    /// A timeline shows the first finding like one of another peer: its operation calls several, or waits for a pool within a call.
+    #[serde(skip)]
+    pub(crate) is_ambiguous_in_timeline: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -266,7 +269,16 @@ impl Report {
         else {
             return;
         };
-        first.new_values = observed.values_new_since(baseline);
+        let values = observed.values_new_since(baseline);
+        // A profile has one span of a trace. If a peer with its own baseline looks new, those of the baseline call other peers.
+        let host = first.peer.split(':').next().unwrap_or_default();
+        if (first.r#type, first.detail) == (FindingType::SelfTime, None)
+            && !host.is_empty()
+            && values.iter().any(|one| one.value == host)
+        {
+            return;
+        }
+        first.new_values = values;
         // Of course a new error has a new status code.
         first
             .new_values
@@ -313,6 +325,7 @@ impl Report {
             comparisons: Vec::new(),
             baseline_candidates: 0,
             callers: BTreeSet::new(),
+            is_ambiguous_in_timeline: false,
             harm: None,
             truncated: false,
             causes: Vec::new(),

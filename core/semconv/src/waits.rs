@@ -13,8 +13,8 @@ pub const CONNECT_NAMES: [&str; 6] = [
     "pg.connect",
 ];
 
-/// The names of spans that wait for a connection of a pool. A leading `*` stands for any text. The conventions have no attribute for it.
-pub const POOL_WAIT_PATTERNS: [&str; 10] = [
+/// The names of spans that wait for a connection of a pool. A leading or trailing `*` stands for any text. The conventions have no attribute for it.
+pub const POOL_WAIT_PATTERNS: [&str; 11] = [
     "*pool.connect",
     "*pool.acquire",
     "*Pool.acquire",
@@ -24,6 +24,7 @@ pub const POOL_WAIT_PATTERNS: [&str; 10] = [
     "*acquireConnection",
     "prisma:engine:connection",
     "connection-acquire",
+    "HTTP wait_for_connection*",
     "connect",
 ];
 
@@ -72,8 +73,8 @@ const SETTLE_OPERATIONS: [&str; 11] = [
 pub fn is_pool_wait_name(name: &str) -> bool {
     POOL_WAIT_PATTERNS
         .iter()
-        .any(|pattern| match pattern.strip_prefix('*') {
-            Some(suffix) => name.ends_with(suffix),
+        .any(|pattern| match pattern.split_once('*') {
+            Some((prefix, suffix)) => name.starts_with(prefix) && name.ends_with(suffix),
             None => name == *pattern,
         })
 }
@@ -143,6 +144,7 @@ mod tests {
         for name in [
             "pg-pool.connect",
             "HikariDataSource.getConnection",
+            "HTTP wait_for_connection pay:443",
             "connect",
         ] {
             assert!(is_pool_wait_name(name) && !is_poll_name(name), "{name}");

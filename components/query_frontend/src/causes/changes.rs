@@ -14,6 +14,7 @@ use super::SECOND;
 use super::sides::{FoundChanges, Ranking, SIDE_TRACES};
 use super::summaries::{Analysis, PILOT_RATE, Pilot, Sources, beside_the_shard};
 use crate::error::QueryError;
+use crate::source::TraceSourceError;
 
 /// A timeline has a sample of half as many traces to as many. Its rate is a power of two, so similar requests read the same rows.
 const TIMELINE_TRACES: f64 = 80_000.0;
@@ -33,6 +34,9 @@ struct Searched {
     /// The answer if no change is confirmed.
     unchanged: Ranking,
 }
+
+/// The position of a change, its ranking, and the sides that were compared.
+type RankedChange = (usize, Ranking, [CausesQuestion; 2]);
 
 fn nanos(period: Period) -> RangeInclusive<u64> {
     period.start.saturating_mul(SECOND)..=period.end.saturating_mul(SECOND).saturating_sub(1)
@@ -94,9 +98,14 @@ impl Analysis<'_> {
                 break;
             }
         }
-        let Some((at, mut ranking, sides)) = confirmed else {
+        let Some(confirmed) = confirmed else {
             return Ok(unexplained.unwrap_or(searched.unchanged));
         };
+        let separated = self.separate_occurrences(&mut searched, &confirmed).await?;
+        let chosen = nearest.map(|_| searched.changes.candidates(nearest)[0]);
+        let (at, mut ranking, sides) = (separated.into_iter())
+            .find(|(at, ..)| Some(*at) == chosen)
+            .unwrap_or(confirmed);
         if sides[1].traces.query != traces.query {
             ranking.report.message +=
                 " The operation is rare, so only traces that have it were compared.";
@@ -110,6 +119,29 @@ impl Analysis<'_> {
             changes,
         });
         self.with_attributes(ranking, &sides).await
+    }
+
+    /// Ranks the earlier occurrences of a change that may have another cause, and returns those that do.
+    #[boxed]
+    async fn separate_occurrences(
+        &mut self,
+        searched: &mut Searched,
+        confirmed: &RankedChange,
+    ) -> Result<Vec<RankedChange>, QueryError> {
+        let (at, latest, mut separated) = (confirmed.0, &confirmed.1.report, Vec::new());
+        for earlier in searched.changes.doubtful_occurrences(at, latest) {
+            let sides = self.sides_of(&earlier, searched).await?;
+            let ranking = match self.rank(&sides, Some(earlier.clone())).await {
+                Err(QueryError::Source(TraceSourceError::TooLarge(_))) => break,
+                ranking => ranking?,
+            };
+            if ranking.report.rules_out_cause_of(latest)
+                && let Some(position) = searched.changes.separate(at, &earlier, &ranking.report)
+            {
+                separated.push((position, ranking, sides));
+            }
+        }
+        Ok(separated)
     }
 
     /// Looks among stored traces only, so that the border to the samplers' recent ones is no change.

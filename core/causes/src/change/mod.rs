@@ -3,6 +3,7 @@
 mod deploys;
 mod early_outage;
 mod episodes;
+mod recurrence;
 mod report;
 mod rises;
 mod search;
@@ -108,6 +109,8 @@ pub struct Change {
     own_deploys: Vec<Deploy>,
     /// The services that got slower or failed more, such as the callers of the cause.
     affected: BTreeSet<Box<str>>,
+    /// If it shows in calls of peers: the latest of its earlier occurrences, ascending.
+    occurrences: Vec<Change>,
 }
 
 /// The changes of a range, the most urgent first.
@@ -162,13 +165,13 @@ pub fn find_changes(timelines: &[(Summary, Coverage)]) -> Changes {
             && episode.severity() > Severity::Harmless
     });
     newest_first.cold_sort_by_key(|episode| Reverse(episode.period()));
-    let mut latest: Vec<(&Episode<'_>, Vec<Period>)> = Vec::new();
+    let mut latest: Vec<(&Episode<'_>, Vec<&Episode<'_>>)> = Vec::new();
     for episode in newest_first {
         match latest
             .iter_mut()
             .find(|(later, _)| episode.recurs_as(later))
         {
-            Some((_, earlier)) => earlier.insert(0, episode.period()),
+            Some((_, earlier)) => earlier.insert(0, episode),
             None => latest.push((episode, Vec::new())),
         }
     }
@@ -190,7 +193,7 @@ pub fn find_changes(timelines: &[(Summary, Coverage)]) -> Changes {
         latest
             .into_iter()
             .take(CHANGES)
-            .map(|(episode, earlier)| searched.change(episode, earlier)),
+            .map(|(episode, earlier)| searched.change(episode, &earlier)),
     );
     if changes.iter().all(|change| change.is_brief) {
         changes.splice(..0, searched.likeliest_change());
@@ -199,7 +202,7 @@ pub fn find_changes(timelines: &[(Summary, Coverage)]) -> Changes {
 }
 
 impl Searched<'_> {
-    fn change(&self, episode: &Episode<'_>, earlier: Vec<Period>) -> Change {
+    fn change(&self, episode: &Episode<'_>, earlier: &[&Episode<'_>]) -> Change {
         let (
             timing,
             Sign {
@@ -289,7 +292,7 @@ impl Searched<'_> {
                 observed_mean,
                 silent: episode.lead().is_silence,
                 minor: episode.is_minor(),
-                earlier,
+                earlier: earlier.iter().map(|one| one.period()).collect(),
                 deploy,
                 message: String::new(),
                 series: shown.chart(rise.signal, Track::value),
@@ -325,6 +328,10 @@ impl Searched<'_> {
                 .any(|sign| sign.coverage.is_selected() && !sign.is_silence),
             urgency: urgency(episode, self.data),
             own_deploys,
+            occurrences: recurrence::to_rank(episode, earlier)
+                .iter()
+                .map(|one| self.change(one, &[]))
+                .collect(),
         }
     }
 
@@ -343,7 +350,7 @@ impl Searched<'_> {
         {
             return None;
         }
-        let mut change = self.change(&Episode::new(sign), Vec::new());
+        let mut change = self.change(&Episode::new(sign), &[]);
         if is_of_service {
             (change.report.operation, change.report.kind) = Default::default();
         }
@@ -364,7 +371,7 @@ impl Changes {
     pub fn candidates(&self, nearest: Option<u64>) -> Vec<usize> {
         let mut all = Vec::from_iter(0..self.0.len());
         match nearest {
-            Some(time) => all.cold_sort_by_key(|at| self.0[*at].report.changed_at.abs_diff(time)),
+            Some(time) => all.cold_sort_by_key(|at| self.0[*at].distance_from(time)),
             None => all.dedup_by(|next, last| {
                 self.0[*next].report.minor && self.0[*next].urgency == self.0[*last].urgency
             }),
@@ -422,6 +429,7 @@ impl Changes {
     /// Returns the list of changes, with a confirmed one first, and adds its times to the message of its ranking.
     pub fn list(mut self, first: usize, ranking: &mut Report) -> Vec<ChangeReport> {
         self.0[..=first].rotate_right(1);
+        self.0[1..].cold_sort_by_key(|change| change.urgency);
         self.0
             .iter_mut()
             .for_each(|change| change.report.write_message());
@@ -437,6 +445,7 @@ impl Changes {
             self.0
                 .into_iter()
                 .filter(|change| change.is_listed)
+                .take(CHANGES)
                 .map(|change| change.report),
         );
         ranking.message += &all[0].history();

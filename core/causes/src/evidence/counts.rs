@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use vivace_semconv::is_connect_name;
+use vivace_semconv::{is_connect_name, is_pool_wait_name};
 
 use super::{Evidence, LEAST_ADDED_SHARE, LEAST_SHIFT};
 use crate::report::FindingType;
@@ -55,12 +55,15 @@ pub(super) fn gather<'s>(compared: &Compared<'s>) -> Vec<Evidence<'s>> {
 /// time is left to the remainder.
 fn is_symptom(compared: &Compared<'_>, calls: &Evidence<'_>) -> bool {
     let mut rows = compared.timings_of(calls.operation).iter();
+    let name = &*calls.operation.name;
+    // Pools that are dry in several services have the role of their peer. A plain `connect` may be no pool.
+    let is_pool_wait = is_pool_wait_name(name) && name != "connect";
     calls.values[0] < RARE_CALLS
         && rows.any(|row| {
             let has_only_failed = |timing: &Timing| timing.totals.failed == timing.totals.calls;
             row.key.role == Role::Pool
-                || is_connect_name(&calls.operation.name)
-                    && row.sides[1].is_some_and(has_only_failed)
+                || is_pool_wait
+                || is_connect_name(name) && row.sides[1].is_some_and(has_only_failed)
         })
 }
 

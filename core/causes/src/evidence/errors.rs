@@ -36,7 +36,6 @@ pub(super) fn gather<'s>(compared: &Compared<'s>, times: &[Evidence<'s>]) -> Vec
     let slow = BTreeSet::from_iter(times.iter().filter(is_slow).map(|one| one.operation));
     // Each failed request has one cause. The rarer errors come first: one that is far more common than failures is mostly survived.
     // An operation that has never succeeded comes last, since it may only follow a failure, as a cleanup or an error report does.
-    let mut notable = Vec::from_iter(all.iter_mut().filter(|one| one.is_notable()));
     let may_be_cleanup = |one: &Evidence<'_>| {
         let rows = compared.timings_of(one.operation).iter();
         let mut baseline = rows
@@ -45,12 +44,10 @@ pub(super) fn gather<'s>(compared: &Compared<'s>, times: &[Evidence<'s>]) -> Vec
         !is_connect_name(&one.operation.name)
             && baseline.all(|timing| timing.failed >= timing.weights.sum)
     };
-    notable.cold_sort_by(|a, b| {
-        may_be_cleanup(a)
-            .cmp(&may_be_cleanup(b))
-            .then(a.added.total_cmp(&b.added))
-    });
-    for one in notable {
+    let notable = all.iter_mut().filter(|one| one.is_notable());
+    let mut notable = Vec::from_iter(notable.map(|one| (may_be_cleanup(one), one)));
+    notable.cold_sort_by(|a, b| a.0.cmp(&b.0).then(a.1.added.total_cmp(&b.1.added)));
+    for (_, one) in notable {
         let Some(unexplained) = &mut failed_requests else {
             one.impact += FAILURE_WEIGHT * FAILED_REQUEST * one.added;
             continue;

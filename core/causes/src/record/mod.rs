@@ -206,7 +206,7 @@ impl Recorder {
                 (role, callee.service, gap.min(most))
             }
             None if self.purpose(span) == SpanPurpose::PoolWait => {
-                (Role::Pool, span.peer, self_time)
+                (Role::Pool, self.pooled_peer(spans, at), self_time)
             }
             None if let Some(peer) = self.connected_peer(spans, at) => {
                 (Role::External, peer, self_time)

@@ -173,6 +173,17 @@ impl Recorder {
             .filter(|peer| *peer != Name::default() && self.nodes[call].callee.is_none())
     }
 
+    /// Returns the peer of a span that waits for a pooled connection: its own, or else that of the call which it is part of.
+    pub(super) fn pooled_peer(&self, spans: &[Span], at: usize) -> Name {
+        match parent_of(spans, at) {
+            Some(call) if spans[call].kind == CLIENT && spans[at].peer == Name::default() => {
+                let callee = self.nodes[call].callee;
+                callee.map_or(spans[call].peer, |callee| spans[callee as usize].service)
+            }
+            _ => spans[at].peer,
+        }
+    }
+
     /// Returns whether the parent of a span is a root that polls, and is not itself the consumer of a named queue.
     pub(super) fn follows_unnamed_poll(&self, spans: &[Span], at: usize) -> bool {
         parent_of(spans, at)

@@ -3,7 +3,7 @@ import { plainPattern, quote } from '../traceql'
 import { CONNECT_NAMES, POOL_WAIT_PATTERNS } from './table'
 
 const patternOf = (names: string[]): string =>
-  names.map((name) => plainPattern(name).replace(/^\\\*/, '.*')).join('|')
+  names.map((name) => plainPattern(name).replace('\\*', '.*')).join('|')
 
 /** The literal of a pattern for the names of spans that only open a connection. */
 export const CONNECTS: string = quote(patternOf(CONNECT_NAMES))

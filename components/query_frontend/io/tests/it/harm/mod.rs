@@ -139,6 +139,15 @@ fn explain(
     requests: impl Fn(u64) -> Vec<Step> + Copy + Send + Sync + 'static,
     check: impl Fn(&Value) + Copy + Send + Sync + 'static,
 ) {
+    explain_change(None, requests, check);
+}
+
+/// The same for the change that began nearest to a second.
+fn explain_change(
+    nearest: Option<u64>,
+    requests: impl Fn(u64) -> Vec<Step> + Copy + Send + Sync + 'static,
+    check: impl Fn(&Value) + Copy + Send + Sync + 'static,
+) {
     simulate(1, move || async move {
         let (first, mut store, mut spans) = (first_second(), Store::default(), Vec::new());
         for (trace, (second, root)) in (1..).zip(
@@ -152,7 +161,11 @@ fn explain(
             .add("together", SpanLocation::Live, &spans, None)
             .await;
         spread(&mut store, "spread", &spans).await;
-        let (server, target) = (Server::start(store, 64 << 20, None).await?, auto(first, ""));
+        let change = nearest.map_or(String::new(), |second| {
+            format!("&change={}", first + second)
+        });
+        let server = Server::start(store, 64 << 20, None).await?;
+        let target = auto(first, &change);
         let answer = ask(&server, &Caller::unrestricted("spread"), &target).await;
         assert_eq!(
             answer,

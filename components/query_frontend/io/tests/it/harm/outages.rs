@@ -229,6 +229,41 @@ fn a_slow_database_is_no_recurrence_of_a_dry_pool() {
 }
 
 #[test]
+fn a_change_recurs_only_with_the_same_peer() {
+    let slow = |peers: [&'static str; 3]| {
+        move |second| {
+            let slow_peer = match second {
+                100..160 => peers[0],
+                240..300 => peers[1],
+                LATE.. => peers[2],
+                _ => "",
+            };
+            vec![request(["ship", "pay"].map(|peer| {
+                let millis = if peer == slow_peer { 330 } else { 30 };
+                step("web", "POST", CLIENT, millis).with(vec![("server.address", Text(peer))])
+            }))]
+        }
+    };
+    let recurs = |earlier: usize| {
+        move |answer: &Value| {
+            assert_eq!(answer["causes"][0]["service"], "pay");
+            assert_eq!(list(&answer["changes"][0]["earlier"]).len(), earlier);
+            assert_eq!(list(&answer["changes"]).len(), 3 - earlier);
+            assert!(!answer.to_string().contains("New since the baseline"));
+        }
+    };
+    explain(slow(["pay", "pay", "pay"]), recurs(2));
+    explain(slow(["pay", "ship", "pay"]), recurs(1));
+    explain(slow(["ship", "ship", "pay"]), recurs(0));
+    explain_change(Some(240), slow(["pay", "pay", "pay"]), recurs(2));
+    explain_change(Some(240), slow(["ship", "ship", "pay"]), |answer| {
+        assert_eq!(answer["causes"][0]["service"], "ship");
+        assert_eq!(list(&answer["changes"]).len(), 3);
+        assert!(!answer.to_string().contains("It recurs"));
+    });
+}
+
+#[test]
 fn an_outage_is_not_offset_by_the_cache_misses_that_it_prevents() {
     explain(
         |second| {

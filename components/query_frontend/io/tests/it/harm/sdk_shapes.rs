@@ -195,6 +195,30 @@ fn a_pool_may_have_a_span_only_when_it_waits() {
 }
 
 #[test]
+fn the_pool_of_an_http_client_is_not_that_of_the_database() {
+    let requests = |waiting_services| {
+        move |second| {
+            let services = ["web", "admin"].into_iter().take(waiting_services);
+            Vec::from_iter(services.map(|service| {
+                let wait = (second >= LATE && second % 3 > 0)
+                    .then(|| step(service, "HTTP wait_for_connection pay:443", INTERNAL, 900));
+                let calls = [("POST", "pay"), ("SELECT cart", "db")].map(|(name, host)| {
+                    step(service, name, CLIENT, 20).with(vec![("server.address", Text(host))])
+                });
+                let [post, query] = calls;
+                step(service, "GET /", SERVER, 10).over([post.over(wait), query])
+            }))
+        }
+    };
+    explain(requests(1), |answer| {
+        assert_cause(answer, "web", "connection_pool")
+    });
+    explain(requests(2), |answer| {
+        assert_eq!(answer["causes"][0]["service"], "pay")
+    });
+}
+
+#[test]
 fn a_late_acknowledgement_is_no_time_in_the_queue() {
     explain(
         |second| {
