@@ -146,12 +146,12 @@ pub(crate) fn gather<T: Copy>(values: &[T], spans: &[u32], missing: T, gathered:
     {
         return gathered.extend_from_slice(all);
     }
-    gathered.resize(spans.len(), missing);
-    for (place, &span) in gathered.iter_mut().zip(spans) {
-        if let Some(value) = values.get(span as usize) {
-            *place = *value;
-        }
+    if let Some(last) = values.len().checked_sub(1) {
+        let present = &spans[..spans.partition_point(|&span| span as usize <= last)];
+        // The minimum changes no index, and saves a branch.
+        gathered.extend(present.iter().map(|&span| values[last.min(span as usize)]));
     }
+    gathered.resize(spans.len(), missing);
 }
 
 /// Without a branch on `keep`, which is as good as random.

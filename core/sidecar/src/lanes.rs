@@ -30,6 +30,10 @@ pub(crate) fn unzigzag(stored: usize) -> i64 {
 
 #[inline]
 pub(crate) fn take(lane: &mut &[u8]) -> Result<u64, Damaged> {
+    if let [byte @ ..0x80, ref rest @ ..] = **lane {
+        *lane = rest;
+        return Ok(byte.into());
+    }
     let (mut number, mut shift) = (0, 0);
     while let Some(&byte) = lane.split_off_first().filter(|_| shift < u64::BITS) {
         number |= u64::from(byte & 0x7f) << shift;

@@ -96,8 +96,24 @@ impl MetricsPlan {
 impl RollupAdder<'_> {
     /// Adds the cells of one interval of the rollup, whose spans begin within `starts`, and notes them in `search`. The plan must be
     /// aligned with the rollup (`MetricsPlan::is_aligned_with`).
+    #[inline(never)]
     pub fn add<'c>(
         &mut self,
+        starts: RangeInclusive<u64>,
+        cells: impl Iterator<Item = RollupCell<'c>>,
+        search: &mut ExemplarSearch,
+    ) {
+        match self.aggregate {
+            // Counts get their own copy of the loop, which loads no other part of a cell.
+            Aggregate::Count => self.add_as(Aggregate::Count, starts, cells, search),
+            aggregate => self.add_as(aggregate, starts, cells, search),
+        }
+    }
+
+    #[inline(always)]
+    fn add_as<'c>(
+        &mut self,
+        aggregate: Aggregate,
         starts: RangeInclusive<u64>,
         cells: impl Iterator<Item = RollupCell<'c>>,
         search: &mut ExemplarSearch,
@@ -126,7 +142,7 @@ impl RollupAdder<'_> {
             };
             need.add(cell.spans, cell.rows);
             let seconds = |nanos: u64| Reading::Number(nanos as f64 / NANOS);
-            let (reading, weight) = match self.aggregate {
+            let (reading, weight) = match aggregate {
                 Aggregate::Count => (Reading::Span, cell.spans as f64 * *weight),
                 Aggregate::Min => (seconds(cell.least), *weight),
                 Aggregate::Max => (seconds(cell.greatest), *weight),

@@ -221,6 +221,7 @@ impl PageCells {
         Ok(())
     }
 
+    #[inline(never)]
     fn read_counts(&mut self, summary: &Summary, lanes: &mut [&[u8]; 3]) -> Result<(), Damaged> {
         let [intervals, skipped, spans] = lanes;
         self.intervals.clear();
@@ -318,6 +319,7 @@ impl PageCells {
         Ok(())
     }
 
+    #[inline(never)]
     fn read_rows(&mut self, [firsts, distances, _]: &mut [&[u8]; 3]) -> Result<(), Damaged> {
         self.rows.clear();
         self.rows.resize(self.counts.len(), None);
@@ -349,7 +351,7 @@ impl PageCells {
         })
     }
 
-    #[inline]
+    #[inline(always)]
     fn cell(&self, cell: usize) -> RollupCell<'_> {
         let (series, spans) = self.counts[cell];
         let (lowest_bucket, highest_bucket, buckets) =
@@ -360,7 +362,10 @@ impl PageCells {
             spans,
             lowest_bucket,
             highest_bucket,
-            buckets: &self.buckets[buckets.start as usize..buckets.end as usize],
+            buckets: (self
+                .buckets
+                .get(buckets.start as usize..buckets.end as usize))
+            .unwrap_or_default(),
             least,
             greatest,
             sum,
