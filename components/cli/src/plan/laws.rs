@@ -19,19 +19,19 @@ pub const COMPACTION_CPU: f64 = 7.93;
 pub const REQUEST_CPU: [(f64, f64); 3] = [(500.0, 11.7), (100.0, 21.3), (10.0, 70.8)];
 
 /// "Steady state": a cluster of one partition. That of live stores is for one zone, and the builder writes final blocks.
-pub const DISTRIBUTOR_CPU: f64 = 3.78;
-pub const LIVE_STORE_CPU: f64 = 3.05;
-pub const BLOCK_BUILDER_CPU: f64 = 9.39;
-pub const GENERATOR_CPU: f64 = 3.3;
+pub const DISTRIBUTOR_CPU: f64 = 3.65;
+pub const LIVE_STORE_CPU: f64 = 2.81;
+pub const BLOCK_BUILDER_CPU: f64 = 7.59;
+pub const GENERATOR_CPU: f64 = 2.86;
 /// There: how long the slowest serial stage of a partition is busy, which is the builder's.
-pub const SERIAL_CPU: f64 = 8.53;
+pub const SERIAL_CPU: f64 = 6.83;
 
 /// "Steady state", with a policy that keeps every trace, and with span metrics.
 pub const SAMPLER_CPU: f64 = 20.6;
 pub const SAMPLER_GATEWAY_CPU: f64 = 6.45;
 
 /// "Steady state", with a cold broker. It is less at higher rates of a distributor and partition, whose batches are larger.
-pub const KAFKA_CPU: f64 = 2.99;
+pub const KAFKA_CPU: f64 = 2.75;
 
 /// "Scale": the geometric mean of the cost of a cold query for each span in its range, from projections and from a scan.
 const PROJECTED_QUERY_CPU: f64 = 0.0116;

@@ -37,7 +37,7 @@ fn a_million_spans_are_sized_by_the_measured_costs() {
             &kafka["bytes_per_second"],
             &kafka["cpus"]
         ],
-        [24, 360_154_412, 5]
+        [19, 360_154_412, 4]
     );
     assert_eq!(
         plan["bucket_bytes"].as_u64().unwrap() / 1_000_000_000_000,
@@ -45,25 +45,25 @@ fn a_million_spans_are_sized_by_the_measured_costs() {
     );
     let live =
         ["replicas", "cpus", "memory_gib", "disk_gib"].map(|key| of(&plan, "live-store", key));
-    assert_eq!(live, [48, 1, 3, 21]);
+    assert_eq!(live, [38, 2, 3, 27]);
     assert_eq!(
         (cpus(&plan, "distributor"), cpus(&plan, "compactor")),
         (6, 1)
     );
     let builder = ["replicas", "cpus", "memory_gib"].map(|key| of(&plan, "block-builder", key));
-    assert_eq!(builder, [24, 2, 3]);
+    assert_eq!(builder, [19, 2, 3]);
     assert_eq!(cpus(&plan, "sampler"), 0);
 }
 
 #[test]
 fn a_large_tenant_needs_larger_builders_and_small_tenants_need_compactors() {
-    for (tenants, all, builder_gib, compacting) in [(1, 85, 4, 1), (50, 86, 2, 18)] {
+    for (tenants, all, builder_gib, compacting) in [(1, 70, 5, 1), (50, 71, 2, 18)] {
         let plan = plan(&format!("--spans-per-second 1M --tenants {tenants}"));
         let components = plan["components"].as_array().unwrap().iter();
         let processes: u64 = components
             .map(|one| one["replicas"].as_u64().unwrap())
             .sum();
-        assert_eq!((processes, &plan["kafka"]["partitions"]), (all, &24.into()));
+        assert_eq!((processes, &plan["kafka"]["partitions"]), (all, &19.into()));
         assert_eq!(of(&plan, "block-builder", "memory_gib"), builder_gib);
         assert_eq!(cpus(&plan, "compactor"), compacting);
     }
@@ -84,7 +84,7 @@ fn every_process_fits_on_the_given_machines_and_they_hold_all() {
             }
             assert!(all <= machines * most, "{size}: {machines}");
         }
-        assert!(cpus < 48 || machines == 5, "{machines}");
+        assert!(cpus < 48 || machines == 4, "{machines}");
     }
     let three = plan("--spans-per-second 20k --mode scalable --machine-cpus 7500m");
     assert_eq!(three["machines"], 3);
@@ -132,7 +132,7 @@ fn three_processes_take_twenty_thousand_spans_in_two_gib_each() {
     let part = "mode: scalable-single-binary\ntempo:\n  resources:\n    requests: {cpu: 2, memory: 2Gi}\n    limits: {cpu: 2, memory: 2Gi}\npersistence:\n  size: 10Gi\noverrides:";
     assert!(values.contains(part), "{values}");
 
-    assert_eq!(size(&plan(&format!("{line} 125k"))), [3, 9, 6]);
+    assert_eq!(size(&plan(&format!("{line} 125k"))), [3, 8, 6]);
     let warns = |rate| run(&format!("{line} {rate}")).1.contains("Warning");
     assert!(warns("125k") && !warns("20k"));
     assert!(warns("125k --json") && warns("125k --values -"));
@@ -151,7 +151,7 @@ fn sampling_shrinks_what_is_stored_and_not_what_is_received() {
         plan("--spans-per-second 1M --keep 10%"),
     );
     assert!(cpus(&tenth, "sampler-gateway") >= cpus(&all, "distributor"));
-    assert_eq!(tenth["kafka"]["partitions"], 3);
+    assert_eq!(tenth["kafka"]["partitions"], 2);
     assert_eq!(tenth["rate_limit_bytes"], all["rate_limit_bytes"]);
     let partitions = tenth["kafka"]["adaptive_partitions"].as_u64().unwrap();
     assert!(partitions >= 8 && partitions.is_multiple_of(cpus(&tenth, "sampler")));
@@ -187,7 +187,7 @@ fn values_are_written() {
     assert_eq!(values, run(&format!("{line} -")).1);
     for part in [
         "retention: 720h\n",
-        "liveStore:\n  replicas: 24\n",
+        "liveStore:\n  replicas: 19\n",
         "blockBuilder:\n  resources:",
         "sampler:\n  enabled: false",
     ] {
