@@ -39,7 +39,7 @@ pub struct Arguments {
     /// Give the traces new IDs. Otherwise their spans join the traces that the server has already.
     #[arg(long)]
     pub new_trace_ids: bool,
-    /// Traces per second; 0 is unlimited. The default leaves other writers room below the default max_traces_per_user.
+    /// Traces per second; 0 is unlimited. The default leaves other writers room below a max_traces_per_user of 10000.
     #[arg(long, default_value_t = 1_000, value_name = "N")]
     pub rate: u32,
     /// How long to retry one request during backpressure or an outage.

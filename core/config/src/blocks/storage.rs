@@ -92,7 +92,7 @@ block! {
         /// zstd compression level of Parquet pages, from 1 (fastest) to 19 (smallest).
         #[effect(own())]
         zstd_level: u32 = 3;
-        /// Write a sidecar with each new block of more than 64 KiB: indexes and summaries that speed up queries. Blocks are complete without it.
+        /// Write sidecars: indexes and summaries that speed up queries. Small and short-lived blocks get none. Blocks are complete without them.
         #[effect(own())]
         write_sidecars: bool = true;
         /// Attributes stored in dedicated Parquet columns, which speeds up queries on them. At most 20 string and 5 integer
