@@ -146,12 +146,9 @@ pub(crate) fn gather<T: Copy>(values: &[T], spans: &[u32], missing: T, gathered:
     {
         return gathered.extend_from_slice(all);
     }
-    if let Some(last) = values.len().checked_sub(1) {
-        let present = &spans[..spans.partition_point(|&span| span as usize <= last)];
-        // The minimum changes no index, and saves a branch.
-        gathered.extend(present.iter().map(|&span| values[last.min(span as usize)]));
-    }
-    gathered.resize(spans.len(), missing);
+    // Choosing between two references needs no branch.
+    let value = |&span: &u32| *values.get(span as usize).unwrap_or(&missing);
+    gathered.extend(spans.iter().map(value));
 }
 
 /// Without a branch on `keep`, which is as good as random.
