@@ -82,10 +82,11 @@ impl EqualQueries {
         loop {
             let (newest, leader) = self.follow_or_lead(&key);
             if let Some(leader) = leader {
-                let _ = timeout(EQUAL_QUERY_WAIT, outcome_of(newest)).await;
+                // Before the wait, so that the run also goes on for its followers if this client leaves during it.
                 QueryStats::current()
                     .led_run
                     .set(Arc::downgrade(&leader.run));
+                let _ = timeout(EQUAL_QUERY_WAIT, outcome_of(newest)).await;
                 return Role::Leader(leader);
             }
             if let Some(outcome) = outcome_of(newest).await {

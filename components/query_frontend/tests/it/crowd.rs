@@ -126,20 +126,13 @@ fn equal_requests_take_no_longer_than_alone_whoever_leaves() -> vivace_testkit::
             world
                 .script
                 .set("a", vec![step("x", 8000, 1, vec![trace(1, 1)])]);
-            let clients = Vec::from_iter((0..24).map(|_| {
+            let clients = (0..24).map(|_| {
                 (
                     below(6) * 2000 + below(200),
                     [8400, below(7000)][below(2) as usize],
                 )
-            }));
-            join_all(clients.iter().map(async |&(arrival, mut patience)| {
-                if patience > 8000 {
-                    // A leader that leaves before its run has begun makes its followers wait once more.
-                    let early_leavers = clients.iter().filter(|(other, patience)| {
-                        other / 2000 == arrival / 2000 && *patience <= 250
-                    });
-                    patience += 250 * early_leavers.count() as u64;
-                }
+            });
+            join_all(clients.map(async |(arrival, patience)| {
                 sleep(Duration::from_millis(arrival)).await;
                 let answer = timeout(
                     Duration::from_millis(patience),
