@@ -210,3 +210,33 @@ pub fn on_termination_signals() -> std::io::Result<()> {
     }
     Ok(())
 }
+
+/// From now on SIGHUP asks the process to stop, unless it is ignored. A terminal that closes may send it twice, so a second one
+/// does nothing.
+///
+/// # Errors
+/// If the handler cannot be installed.
+pub fn on_hangup() -> std::io::Result<()> {
+    use tokio::signal::unix::{SignalKind, signal};
+
+    if ignores_hangup() {
+        return Ok(());
+    }
+    let handle = crate::side::handle().map_err(std::io::Error::other)?;
+    let _guard = handle.enter();
+    let mut received = signal(SignalKind::hangup())?;
+    handle.spawn(async move {
+        if received.recv().await.is_some() {
+            process().trigger(format!("signal {}", libc::SIGHUP));
+        }
+    });
+    Ok(())
+}
+
+/// Whether SIGHUP is ignored, as under `nohup`. A handler would undo that.
+pub fn ignores_hangup() -> bool {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
+    mask.is_some_and(|mask| mask & (1 << (libc::SIGHUP - 1)) != 0)
+}

@@ -372,7 +372,7 @@ pub(super) fn escape_for_yaml(path: &Path) -> String {
     path.to_string_lossy().replace('\'', "''")
 }
 
-/// Fails after SIGINT or SIGTERM, in a scenario that handles them, so that its servers and folders are removed.
+/// Fails after SIGINT, SIGTERM or SIGHUP, in a scenario that handles them, so that its servers and folders are removed.
 pub(super) fn check_interrupted() -> Result<(), Error> {
     let reason = vivace_shards::shutdown::signal().reason();
     reason.map_or(Ok(()), |reason| {

@@ -10,8 +10,20 @@ use vivace_shards::{shard_id, shutdown};
 use vivace_testkit::child;
 
 /// The child process.
+#[expect(
+    unsafe_code,
+    reason = "the test must not inherit how SIGHUP is handled"
+)]
 fn serve(how: String) {
+    let disposition = match how.as_str() {
+        "nohup" => libc::SIG_IGN,
+        _ => libc::SIG_DFL,
+    };
+    // SAFETY: neither disposition is a handler, so no code runs on the signal.
+    unsafe { libc::signal(libc::SIGHUP, disposition) };
     shutdown::on_termination_signals().unwrap();
+    shutdown::on_hangup().unwrap();
+    assert_eq!(shutdown::ignores_hangup(), how == "nohup");
     let config = Config {
         shards: 2,
         pin: false,
@@ -83,4 +95,23 @@ fn the_second_signal_ends_at_once() {
     expect("stopping: signal 15");
     terminate(&child);
     assert_eq!(child.wait().unwrap().code(), Some(128 + 15));
+}
+
+#[test]
+fn a_hangup_stops_in_order_unless_it_is_ignored() {
+    if let Some(how) = child::argument() {
+        return serve(how);
+    }
+    for how in ["obedient", "nohup"] {
+        let (mut child, mut expect) = start(how);
+        expect("ready");
+        vivace_testkit::signal(child.id(), "HUP").unwrap();
+        if how == "nohup" {
+            terminate(&child);
+            expect("stopping: signal 15");
+        } else {
+            expect("stopping: signal 1");
+        }
+        assert!(child.wait().unwrap().success());
+    }
 }

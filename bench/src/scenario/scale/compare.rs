@@ -76,6 +76,7 @@ pub fn compare(options: &Options) -> Result<Vec<Summary>, Error> {
     let vivace = options.binary()?;
     user_binary::check_is_vivace(&vivace)?;
     vivace_shards::shutdown::on_termination_signals().map_err(Error::io("signal handlers"))?;
+    vivace_shards::shutdown::on_hangup().map_err(Error::io("signal handlers"))?;
     let parent = options.data.clone().unwrap_or_else(std::env::temp_dir);
     let folder = tempfile::tempdir_in(&parent).map_err(Error::at(&parent))?;
     let dataset = Dataset::open(

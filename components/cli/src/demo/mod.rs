@@ -133,7 +133,7 @@ fn serve_in_temporary_folder(
 
 fn catch_signals(runtime: &Runtime) -> io::Result<Vec<(i32, Signal)>> {
     let _entered = runtime.enter();
-    let hangup = (!ignores_hangup()).then_some(libc::SIGHUP);
+    let hangup = (!shutdown::ignores_hangup()).then_some(libc::SIGHUP);
     let numbers = [libc::SIGINT, libc::SIGTERM].into_iter().chain(hangup);
     numbers
         .map(|number| Ok((number, signal(SignalKind::from_raw(number))?)))
@@ -149,14 +149,6 @@ async fn stop_on_signal(number: i32, mut received: Signal, folder: PathBuf) {
             std::process::exit(128 + number);
         }
     }
-}
-
-/// As under `nohup`, which a handler would undo.
-fn ignores_hangup() -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-    mask.is_some_and(|mask| mask & (1 << (libc::SIGHUP - 1)) != 0)
 }
 
 fn greeting(addresses: &Addresses, folder: &Path) -> String {
