@@ -138,9 +138,6 @@ impl Sender {
         let link = &self.link;
         let (done, all) = step.samples;
         link.metrics.done(done, all);
-        if step.lost == 0 {
-            return;
-        }
         let why = match step.damaged {
             true => Dropped::Damaged,
             false => Dropped::Queue,
@@ -206,6 +203,10 @@ impl Link {
 
     /// Tells of samples that are lost without a request.
     fn lose(&self, why: Dropped, samples: u64) {
+        // An entry may hold only a checkpoint.
+        if samples == 0 {
+            return;
+        }
         self.metrics.dropped(why, samples);
         self.endpoint.losses.log(|suppressed| {
             tracing::error!(
