@@ -7,6 +7,7 @@ const USUAL = windowAt(0)
 const FLOOD = windowAt(1)
 const UNTYPED = windowAt(2)
 const NESTED = windowAt(3)
+const NESTED_FLOOD = windowAt(4)
 
 const thrown = (start: number, type: string, message: string, service = 'api') =>
   span(start, {
@@ -42,7 +43,37 @@ const post = (attributes: Span['attributes'] = {}): Partial<Span> => ({
 const local = (port: number, code: number) =>
   post({ 'server.address': 'localhost', 'server.port': port, 'http.response.status_code': code })
 
+/** A span with these exceptions. If `below` is given, it has a child that fails with that status message. */
+function throwing(name: string, exceptions: [string, string][], below?: string): Span[] {
+  const start = NESTED_FLOOD + MINUTE
+  const events = exceptions.map(([type, message]) => ({
+    name: 'exception',
+    at: start,
+    attributes: { 'exception.type': type, 'exception.message': message },
+  }))
+  const parent = span(start, { name, error: 'failed', events })
+  const { traceId, spanId } = parent
+  return below ? [parent, span(start, { traceId, parentSpanId: spanId, error: below })] : [parent]
+}
+
 const open = useSpans(() => [
+  ...times(1100, (i) => throwing('pay', [['Upstream', `payment ${i} failed`]], 'card declined')).flat(),
+  ...times(90, (i) => throwing('cart', [['Error', `cart ${i} is empty`]])).flat(),
+  ...times(80, (i) => throwing('cart', [['Error', `stock ${i} is unknown`]], 'card declined')).flat(),
+  ...times(70, (i) =>
+    throwing('ship', [['Error', `parcel ${i} is lost`]], i % 2 ? 'card declined' : ''),
+  ).flat(),
+  // The first exception is rare, and the second has a template with many messages.
+  ...times(60, (i) =>
+    throwing(
+      'mail',
+      [
+        ['First', 'no route'],
+        ['Second', `payment ${i} failed`],
+      ],
+      'card declined',
+    ),
+  ).flat(),
   ...times(6, () =>
     chain(
       local(81, 500),
@@ -182,5 +213,21 @@ test('failures pass through spans that succeed but not through queues, and calls
   await texts(overview.locator('li', { hasText: 'passed on' }).locator('a:first-child')).toEqual([
     'handler',
     'consume',
+  ])
+})
+
+test('among thousands of messages, only the groups that pass failures on come last', async () => {
+  const page = await open('errors', NESTED_FLOOD)
+  const echo = (text: string): string => `${text} api passes on the error of a span below it`
+  await texts(page.locator('.error-message')).toEqual([
+    'card declined api',
+    'Error cart * is empty api',
+    'Error parcel * is lost api',
+    ...[
+      'Upstream payment * failed',
+      'Error stock * is unknown',
+      'First no route',
+      'Second payment * failed',
+    ].map(echo),
   ])
 })

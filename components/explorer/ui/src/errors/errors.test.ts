@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { echoBounds } from './echoes'
 import { ECHOES, echoQuery, groupErrors } from './groups'
 import { template, templatePattern } from './template'
 
@@ -91,4 +92,20 @@ test('an exception without a type shows a status message that says more', () => 
     failed('a', 1, 'x', 'Gone', 'y'),
   ]
   expect(groupErrors(values, false).map(({ status }) => status)).toEqual(['timeout', '', ''])
+})
+
+test('counts by operation and type bound the echoes of each message', async () => {
+  const failures = [
+    failed('a', 8, '', 'Mixed', 'x'),
+    failed('a', 2, '', 'Mixed', 'y'),
+    failed('b', 5, '', 'Mixed', 'x'),
+    failed('a', 4, '', 'Later', 'z'),
+  ]
+  const { fewest, most } = await echoBounds(
+    failures,
+    async () => [failed('a', 10, '', 'Mixed'), failed('b', 5, '', 'Mixed')],
+    async () => [failed('a', 7, '', 'Mixed')],
+  )
+  expect(fewest.map(({ value }) => value)).toEqual([5, 0, 0])
+  expect(most.map(({ value }) => value)).toEqual([7, 2, 0, 4])
 })

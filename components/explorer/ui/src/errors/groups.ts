@@ -5,9 +5,20 @@ import { codeText } from '../semconv/codes'
 import { ofSpan } from '../semconv/conditions'
 import { HTTP_STATUS, RPC_STATUS } from '../semconv/table'
 import { NO_WRITER } from '../semconv/writers'
-import { allOf, anyOf, quote } from '../traceql'
+import { allOf, anyOf, fitsUrl, quote } from '../traceql'
 import { CALL, CODE, NO_CALL, PEER, splitCalls } from './calls'
-import { counter, countFailures, hasException, label, MESSAGE, STATUS, TYPE, type Failures } from './count'
+import {
+  counter,
+  countFailures,
+  hasException,
+  label,
+  MESSAGE,
+  STATUS,
+  TYPE,
+  type Count,
+  type Failures,
+} from './count'
+import { echoBounds } from './echoes'
 import { commonTemplate, template, templatePattern, type Part } from './template'
 
 /** Operations that one query names: more would exceed the URL limit of common proxies. */
@@ -80,16 +91,21 @@ function templateOf({ labels }: Value): { key: string; parts: Part[] } {
   return { key: conditionOf(labels, parts), parts }
 }
 
-/**
- * Groups counts by message. Groups in which failures begin come first, then the largest. `echoes` count the spans that have a
- * failed descendant. Unless `byTemplate`, only parts that really vary stay masked.
- */
-export function groupErrors(values: Value[], byTemplate: boolean, echoes: Value[] = []): ErrorGroup[] {
-  const echoed = new Map<string, number>()
-  for (const echo of echoes) {
-    const { key } = templateOf(echo)
-    echoed.set(key, (echoed.get(key) ?? 0) + echo.value)
+function sumByGroup(values: Value[]): Map<string, number> {
+  const sums = new Map<string, number>()
+  for (const one of values) {
+    const { key } = templateOf(one)
+    sums.set(key, (sums.get(key) ?? 0) + one.value)
   }
+  return sums
+}
+
+/**
+ * Groups counts by message. Groups in which failures begin come first, then the largest. Each of `echoes` counts some or
+ * all of the spans that have a failed descendant. Unless `byTemplate`, only parts that really vary stay masked.
+ */
+export function groupErrors(values: Value[], byTemplate: boolean, ...echoes: Value[][]): ErrorGroup[] {
+  const echoed = echoes.map(sumByGroup)
   const members = new Map<string, (Value & { parts: Part[] })[]>()
   for (const value of values) {
     const { key, parts } = templateOf(value)
@@ -117,7 +133,7 @@ export function groupErrors(values: Value[], byTemplate: boolean, echoes: Value[
       services: mostFrequent(list, (member) => member.labels['resource.service.name'] ?? ''),
       operations: mostFrequent(list, operationOf).slice(0, OPERATIONS),
       count,
-      isEcho: (echoed.get(key) ?? 0) >= ECHO_SHARE * count,
+      isEcho: echoed.some((sums) => (sums.get(key) ?? 0) >= ECHO_SHARE * count),
     }
   })
   return groups.sort(
@@ -140,18 +156,31 @@ export function echoQuery(query: string): string {
   return `${traces}${ECHOES}${isFilter(own) ? ` | ${own}` : ''} ${hints}`.trim()
 }
 
-export async function loadGroups(query: string, range: Range, signal: AbortSignal): Promise<ErrorGroups> {
-  const load = async (spans: string): Promise<Failures> => {
-    const count = counter(spans, range, signal)
-    const failures = await countFailures(count)
-    return { ...failures, values: await splitCalls(failures.values, count) }
-  }
-  const [{ values, byTemplate, incomplete }, echoes] = await Promise.all([
-    load(query),
-    load(echoQuery(query)),
-  ])
-  return { groups: groupErrors(values, byTemplate, echoes.values), incomplete }
+async function countByMessage(count: Count): Promise<Failures> {
+  const failures = await countFailures(count)
+  return { ...failures, values: await splitCalls(failures.values, count) }
 }
+
+async function countGroups(countAll: Count, countEchoes: Count): Promise<ErrorGroups> {
+  const { values, byTemplate, incomplete } = await countByMessage(countAll)
+  const echoesOf = async (groups: string): Promise<Value[]> =>
+    (await countByMessage((condition, by, limit) => countEchoes(allOf(groups, condition), by, limit))).values
+  if (!byTemplate) {
+    return { groups: groupErrors(values, false, values.length > 0 ? await echoesOf('') : []), incomplete }
+  }
+  const { fewest, most } = await echoBounds(values, countAll, countEchoes)
+  const echoGroups = (echoes: Value[]): string[] =>
+    groupErrors(values, true, echoes).flatMap(({ isEcho, condition }) => (isEcho ? [condition] : []))
+  const certain = new Set(echoGroups(fewest))
+  const undecided = echoGroups(most).filter((condition) => !certain.has(condition))
+  // The patterns of their floods need about as much room again.
+  const selected = fitsUrl([...undecided, ...undecided]) ? anyOf(undecided) : ''
+  const counted = undecided.length > 0 ? await echoesOf(selected) : []
+  return { groups: groupErrors(values, true, fewest, counted), incomplete }
+}
+
+export const loadGroups = (query: string, range: Range, signal: AbortSignal): Promise<ErrorGroups> =>
+  countGroups(counter(query, range, signal), counter(echoQuery(query), range, signal))
 
 export const groupQuery = (query: string, group: ErrorGroup): string =>
   spansQuery(query, `status = error && ${group.condition}`)
