@@ -189,6 +189,21 @@ test('errors with thousands of messages are counted fully and do not hide rare o
   await texts(page.locator('tr', { hasText: 'Busy' }).locator('.services a')).toHaveLength(12)
 })
 
+test('more messages than the series limit cause no warning, since templates are counted instead', async () => {
+  const page = await open('errors', USUAL)
+  await texts(page.locator('[data-label=Count]')).toHaveLength(4)
+  const statuses: string[] = []
+  await page.route(/\/metrics\/query\?/, async (route) => {
+    const response = await route.fetch({ url: `${route.request().url()}&maxSeries=2000` })
+    statuses.push((await response.json()).status)
+    await route.fulfill({ response })
+  })
+  await page.evaluate((hash) => (location.hash = hash), `#/errors?from=${FLOOD}&to=${FLOOD + 10 * MINUTE}`)
+  await texts(page.locator('[data-label=Count]')).toEqual(['1,150', '1,100', '3', '2', '1', '1'])
+  expect(statuses).toContain('PARTIAL')
+  await texts(page.locator('.notice')).toEqual([])
+})
+
 test('failures pass through spans that succeed but not through queues, and calls are told apart', async () => {
   const page = await open('errors', NESTED)
   const echo = (text: string): string => `${text} api passes on the error of a span below it`

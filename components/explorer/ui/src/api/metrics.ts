@@ -121,14 +121,16 @@ const readLiterals = (labels: OtlpAttribute[] = []): Labels =>
     }),
   )
 
-/** One value for the whole range. */
+/** One value for the whole range. A caller that itself deals with `pageSize` or more series gets no warning of the series limit. */
 export async function instantQuery(
   query: string,
   { start, end }: Range,
   signal: AbortSignal,
+  pageSize: number = Infinity,
 ): Promise<Value[]> {
   const answer = await fetchJson<Answer>(apiUrl('metrics/query', { q: query, start, end }), signal)
-  reportPartial(answer, signal)
+  const isFull = (answer.series ?? []).filter(({ value }) => value).length >= pageSize
+  if (!isFull || !answer.message?.includes('series limit')) reportPartial(answer, signal)
   return (answer.series ?? []).map(({ labels, value = 0 }) => ({
     labels: readLabels(labels),
     literals: readLiterals(labels),

@@ -106,7 +106,7 @@ export const counter =
   async (condition, by, limit) => {
     const failed = allOf('status = error', NO_WRITER, condition)
     const counting = metricsQuery(query, failed, `count_over_time()${byClause(by)} | topk(${limit})`)
-    return (await instantQuery(counting, range, signal)).filter(({ value }) => value > 0)
+    return (await instantQuery(counting, range, signal, limit)).filter(({ value }) => value > 0)
   }
 
 export async function countFailures(count: Count): Promise<Failures> {
