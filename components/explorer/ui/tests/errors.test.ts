@@ -8,6 +8,7 @@ const FLOOD = windowAt(1)
 const UNTYPED = windowAt(2)
 const NESTED = windowAt(3)
 const NESTED_FLOOD = windowAt(4)
+const MANY_PEERS = windowAt(5)
 
 const thrown = (start: number, type: string, message: string, service = 'api') =>
   span(start, {
@@ -57,6 +58,7 @@ function throwing(name: string, exceptions: [string, string][], below?: string):
 }
 
 const open = useSpans(() => [
+  ...times(5100, (i) => span(MANY_PEERS + MINUTE, local(1000 + i, 503))),
   ...times(1100, (i) => throwing('pay', [['Upstream', `payment ${i} failed`]], 'card declined')).flat(),
   ...times(90, (i) => throwing('cart', [['Error', `cart ${i} is empty`]])).flat(),
   ...times(80, (i) => throwing('cart', [['Error', `stock ${i} is unknown`]], 'card declined')).flat(),
@@ -114,6 +116,15 @@ const open = useSpans(() => [
   ...times(50, (i) => span(FLOOD + 1 + i * 100, { error: `job ${i} timed out` })),
   ...times(3, () => thrown(FLOOD + MINUTE, '', 'no type')),
   ...times(2, () => span(FLOOD + MINUTE, { error: 'failed' })),
+  ...times(4, () =>
+    span(FLOOD + MINUTE, {
+      error: 'failed',
+      events: [
+        { name: 'cache miss', at: FLOOD },
+        { name: 'exception', at: FLOOD, attributes: { 'exception.type': 'NullPointer' } },
+      ],
+    }),
+  ),
   thrown(FLOOD + MINUTE, 'Rare', 'once', 'zulu'),
   span(FLOOD + MINUTE, { error: 'zero space left', service: 'zulu' }),
   ...['pool 1 is empty', 'pool 2 is empty', 'pool 3 is empty', 'disk full'].map((message) =>
@@ -179,12 +190,13 @@ test('errors with thousands of messages are counted fully and do not hide rare o
   await texts(page.locator('.error-message > a')).toEqual([
     'job * timed out',
     'Busy request * was dropped',
+    'NullPointer',
     'no type',
     'failed',
     'Rare once',
     'zero space left',
   ])
-  await texts(page.locator('[data-label=Count]')).toEqual(['1,150', '1,100', '3', '2', '1', '1'])
+  await texts(page.locator('[data-label=Count]')).toEqual(['1,150', '1,100', '4', '3', '2', '1', '1'])
   await page.getByRole('button', { name: 'and 2 more' }).click()
   await texts(page.locator('tr', { hasText: 'Busy' }).locator('.services a')).toHaveLength(12)
 })
@@ -199,7 +211,7 @@ test('more messages than the series limit cause no warning, since templates are 
     await route.fulfill({ response })
   })
   await page.evaluate((hash) => (location.hash = hash), `#/errors?from=${FLOOD}&to=${FLOOD + 10 * MINUTE}`)
-  await texts(page.locator('[data-label=Count]')).toEqual(['1,150', '1,100', '3', '2', '1', '1'])
+  await texts(page.locator('[data-label=Count]')).toEqual(['1,150', '1,100', '4', '3', '2', '1', '1'])
   expect(statuses).toContain('PARTIAL')
   await texts(page.locator('.notice')).toEqual([])
 })
@@ -245,4 +257,9 @@ test('among thousands of messages, only the groups that pass failures on come la
       'Second payment * failed',
     ].map(echo),
   ])
+})
+
+test('calls to more peers than a response holds make the page say that it is incomplete', async () => {
+  const page = await open('errors', MANY_PEERS)
+  await page.getByText('There are too many kinds of messages to count all').waitFor()
 })

@@ -71,8 +71,10 @@ async function countByTemplate(
     const more = fitting([...floods, ...floodsOf(rest, field)], (flood) => flood.condition)
     if (round > 0 && more.length === floods.length) break
     floods = more
-    const others = floods.length > 0 ? `!(${anyOf(floods.map((flood) => flood.condition))})` : ''
-    rest = await count(allOf(condition, others), [...by, field], PAGE)
+    const unmatched = `!(${anyOf(floods.map((flood) => flood.condition))})`
+    // A negated pattern does not match an exception that has no message.
+    const others = field === MESSAGE ? anyOf([`${MESSAGE} = nil`, unmatched]) : unmatched
+    rest = await count(allOf(condition, floods.length > 0 ? others : ''), [...by, field], PAGE)
     if (rest.length < PAGE) break
   }
   const counted = await Promise.all(

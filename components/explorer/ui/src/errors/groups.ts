@@ -5,7 +5,7 @@ import { codeText } from '../semconv/codes'
 import { ofSpan } from '../semconv/conditions'
 import { HTTP_STATUS, RPC_STATUS } from '../semconv/table'
 import { NO_WRITER } from '../semconv/writers'
-import { allOf, anyOf, fitsUrl, quote } from '../traceql'
+import { allOf, anyOf, quote } from '../traceql'
 import { CALL, CODE, NO_CALL, PEER, splitCalls } from './calls'
 import {
   counter,
@@ -91,21 +91,16 @@ function templateOf({ labels }: Value): { key: string; parts: Part[] } {
   return { key: conditionOf(labels, parts), parts }
 }
 
-function sumByGroup(values: Value[]): Map<string, number> {
-  const sums = new Map<string, number>()
-  for (const one of values) {
-    const { key } = templateOf(one)
-    sums.set(key, (sums.get(key) ?? 0) + one.value)
-  }
-  return sums
-}
-
 /**
- * Groups counts by message. Groups in which failures begin come first, then the largest. Each of `echoes` counts some or
- * all of the spans that have a failed descendant. Unless `byTemplate`, only parts that really vary stay masked.
+ * Groups counts by message. Groups in which failures begin come first, then the largest. `echoes` count the spans that have a
+ * failed descendant. Unless `byTemplate`, only parts that really vary stay masked.
  */
-export function groupErrors(values: Value[], byTemplate: boolean, ...echoes: Value[][]): ErrorGroup[] {
-  const echoed = echoes.map(sumByGroup)
+export function groupErrors(values: Value[], byTemplate: boolean, echoes: Value[] = []): ErrorGroup[] {
+  const echoed = new Map<string, number>()
+  for (const echo of echoes) {
+    const { key } = templateOf(echo)
+    echoed.set(key, (echoed.get(key) ?? 0) + echo.value)
+  }
   const members = new Map<string, (Value & { parts: Part[] })[]>()
   for (const value of values) {
     const { key, parts } = templateOf(value)
@@ -133,7 +128,7 @@ export function groupErrors(values: Value[], byTemplate: boolean, ...echoes: Val
       services: mostFrequent(list, (member) => member.labels['resource.service.name'] ?? ''),
       operations: mostFrequent(list, operationOf).slice(0, OPERATIONS),
       count,
-      isEcho: echoed.some((sums) => (sums.get(key) ?? 0) >= ECHO_SHARE * count),
+      isEcho: (echoed.get(key) ?? 0) >= ECHO_SHARE * count,
     }
   })
   return groups.sort(
@@ -158,29 +153,28 @@ export function echoQuery(query: string): string {
 
 async function countByMessage(count: Count): Promise<Failures> {
   const failures = await countFailures(count)
-  return { ...failures, values: await splitCalls(failures.values, count) }
+  let { incomplete } = failures
+  const values = await splitCalls(failures.values, async (condition, by, limit) => {
+    const calls = await count(condition, by, limit)
+    incomplete ||= calls.length >= limit
+    return calls
+  })
+  return { ...failures, values, incomplete }
 }
 
-async function countGroups(countAll: Count, countEchoes: Count): Promise<ErrorGroups> {
+export async function loadGroups(query: string, range: Range, signal: AbortSignal): Promise<ErrorGroups> {
+  const [countAll, countEchoes] = [counter(query, range, signal), counter(echoQuery(query), range, signal)]
   const { values, byTemplate, incomplete } = await countByMessage(countAll)
-  const echoesOf = async (groups: string): Promise<Value[]> =>
-    (await countByMessage((condition, by, limit) => countEchoes(allOf(groups, condition), by, limit))).values
-  if (!byTemplate) {
-    return { groups: groupErrors(values, false, values.length > 0 ? await echoesOf('') : []), incomplete }
+  const group = (echoes: Value[]): ErrorGroup[] => groupErrors(values, byTemplate, echoes)
+  if (values.length === 0) return { groups: [], incomplete }
+  if (byTemplate) {
+    const { fewest, most } = await echoBounds(values, countAll, countEchoes)
+    const echoGroups = (groups: ErrorGroup[]): number => groups.filter(({ isEcho }) => isEcho).length
+    const groups = group(fewest)
+    if (echoGroups(groups) === echoGroups(group(most))) return { groups, incomplete }
   }
-  const { fewest, most } = await echoBounds(values, countAll, countEchoes)
-  const echoGroups = (echoes: Value[]): string[] =>
-    groupErrors(values, true, echoes).flatMap(({ isEcho, condition }) => (isEcho ? [condition] : []))
-  const certain = new Set(echoGroups(fewest))
-  const undecided = echoGroups(most).filter((condition) => !certain.has(condition))
-  // The patterns of their floods need about as much room again.
-  const selected = fitsUrl([...undecided, ...undecided]) ? anyOf(undecided) : ''
-  const counted = undecided.length > 0 ? await echoesOf(selected) : []
-  return { groups: groupErrors(values, true, fewest, counted), incomplete }
+  return { groups: group((await countByMessage(countEchoes)).values), incomplete }
 }
-
-export const loadGroups = (query: string, range: Range, signal: AbortSignal): Promise<ErrorGroups> =>
-  countGroups(counter(query, range, signal), counter(echoQuery(query), range, signal))
 
 export const groupQuery = (query: string, group: ErrorGroup): string =>
   spansQuery(query, `status = error && ${group.condition}`)
