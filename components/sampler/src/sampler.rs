@@ -184,8 +184,11 @@ impl Sampler {
         is_outdated
     }
 
+    /// New policies may need more memory than the old ones, so call [`Sampler::shed_memory`] after each part of the records.
     pub fn observe_again(&mut self, record: &AdaptiveRecord) {
-        if let Some(tenant) = self.tenants.get_mut(&record.tenant) {
+        if record.offset >= self.recent.floor
+            && let Some(tenant) = self.tenants.get_mut(&record.tenant)
+        {
             tenant.observe(
                 record.offset,
                 &record.batch,
@@ -455,9 +458,7 @@ impl Sampler {
         let is_too_large = |left: &Recent| recent_bytes > 0 && left.bytes > recent_bytes;
         self.recent
             .forget_while(done, |left, time| time < since || is_too_large(left));
-        // A trace with a summary and no keep counts as dropped, so no keep goes before the records of its trace.
-        let needed = seconds(self.recent.oldest().unwrap_or(self.clock)).saturating_sub(1);
-        let mut budget = EXPIRED_AT_ONCE;
+        let (needed, mut budget) = (self.keeps_needed_since(), EXPIRED_AT_ONCE);
         self.tenants.retain(|_, tenant| {
             tenant.expire_traces(self.recent.floor, self.lead, &mut budget);
             let retained = seconds(self.clock.saturating_sub(nanos(tenant.late_retention)));
@@ -477,10 +478,35 @@ impl Sampler {
             .count();
         self.is_crowded =
             ahead > STEP_TENANTS || self.sum(Tenant::undecided_bytes) > memory_bytes / 2;
-        if self.bytes() <= memory_bytes {
+        self.bytes() > memory_bytes && self.give_up_oldest(done, needed)
+    }
+
+    /// Forgets only what exceeds the memory budget, and no tenant. Unlike [`Sampler::expire`], it may be called while records are
+    /// due or are being observed again. Call it until it returns false.
+    pub fn shed_memory(&mut self) -> bool {
+        if self.bytes() <= self.settings.memory_bytes {
             return false;
         }
-        let keeps_yield = self.sum(|tenant| tenant.keeps.bytes()) > memory_bytes / 4;
+        let (needed, mut budget) = (self.keeps_needed_since(), EXPIRED_AT_ONCE);
+        for tenant in self.tenants.values_mut() {
+            tenant.expire_traces(self.recent.floor, self.lead, &mut budget);
+            let before = self.keeps_since.min(needed);
+            for index in [&mut tenant.keeps, &mut tenant.pins] {
+                index.expire(before, seconds(self.clock), &mut budget);
+            }
+        }
+        budget == 0
+            || self.bytes() > self.settings.memory_bytes && self.give_up_oldest(self.done(), needed)
+    }
+
+    /// A Unix second. A trace with a summary and no keep counts as dropped, so no keep goes before the records of its trace.
+    fn keeps_needed_since(&self) -> u32 {
+        seconds(self.recent.oldest().unwrap_or(self.clock)).saturating_sub(1)
+    }
+
+    /// Lets the oldest keeps or the oldest records expire. False: none can.
+    fn give_up_oldest(&mut self, done: u64, needed: u32) -> bool {
+        let keeps_yield = self.sum(|tenant| tenant.keeps.bytes()) > self.settings.memory_bytes / 4;
         if keeps_yield && self.shorten_retention(needed) {
             return true;
         }

@@ -309,6 +309,9 @@ impl<'s> Session<'s> {
                 sampler.borrow_mut().observe_again(&record);
                 breathe().await;
             }
+            while sampler.borrow_mut().shed_memory() {
+                breathe().await;
+            }
         }
     }
 

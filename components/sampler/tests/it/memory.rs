@@ -102,6 +102,27 @@ fn short_memory_sheds_no_more_than_it_must() {
 }
 
 #[test]
+fn the_first_policies_of_a_tenant_stay_within_the_budget() {
+    const BUDGET: u64 = 1 << 20;
+    let spans = traces(200, 120, 12_000);
+    let log = Log::of(&spans);
+    let mut driver = Driver::with(with_memory(BUDGET), &log, &usual());
+    driver.change_policies(&tenant_name(0), None);
+    assert!(driver.run_until(100_000).sampler.bytes() > BUDGET * 3 / 4);
+    // Only a tenant with a waiting record gets summaries of its recent traces.
+    let next = &log.records[driver.sampler.lead() as usize];
+    driver.sampler.set_policies(&next.tenant, None);
+    driver.sampler.observe(next);
+    driver.change_policies(&tenant_name(0), Some(&usual()));
+    assert!(driver.sampler.own_bytes() > BUDGET / 2);
+    let peak = driver.finish().peak_bytes;
+    assert!(peak < BUDGET * 11 / 10, "{peak}");
+    let stamps = driver.stamps(spans.len());
+    let mut failed = spans.iter().zip(stamps).filter(|(span, _)| span.has_failed);
+    assert!(failed.all(|(_, stamp)| stamp.is_stored()));
+}
+
+#[test]
 fn a_tenant_with_a_long_wait_does_not_hold_the_memory_of_others() {
     const BUDGET: u64 = 2 << 20;
     let mut spans = traces(300, 200, 0);

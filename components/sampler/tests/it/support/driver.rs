@@ -403,6 +403,11 @@ impl<'l> Driver<'l> {
             for record in &self.log.records[recent] {
                 if *record.tenant == *tenant {
                     self.sampler.observe_again(record);
+                    self.peak_bytes = self.peak_bytes.max(self.sampler.bytes());
+                    assert!(
+                        (0..10_000).any(|_| !self.sampler.shed_memory()),
+                        "shed_memory does not end"
+                    );
                 }
             }
         }
