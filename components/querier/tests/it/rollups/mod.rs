@@ -231,7 +231,11 @@ fn random_queries_have_the_same_answers() {
             };
             let pair = Pair::new(traffic.store(&mut random).await?);
             let (mut rolled_up, mut exemplars) = (0, 0);
-            for _ in 0..60 {
+            for asked in 0..600 {
+                // With some seeds, too few of the first 60 can use rollups.
+                if asked >= 60 && rolled_up >= 5 && exemplars > 0 {
+                    break;
+                }
                 let query = random_query(&mut random);
                 let mut request = random_request(seconds, &mut random);
                 let policy = random.usize(..12);
