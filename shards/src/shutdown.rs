@@ -234,6 +234,8 @@ pub fn on_hangup() -> std::io::Result<()> {
 }
 
 /// Whether SIGHUP is ignored, as under `nohup`. A handler would undo that.
+///
+/// It blocks while it reads a file, so call it at the start of the process, not on a shard thread.
 pub fn ignores_hangup() -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
