@@ -68,7 +68,7 @@ impl Inputs {
                 if matches!(
                     content.trim_start().lines().next().map(str::trim),
                     Some("{" | "[")
-                ) =>
+                ) || (error.is_eof() && content.contains("\"panels\"")) =>
             {
                 return Err(format!("{name}: invalid JSON: {error}"));
             }

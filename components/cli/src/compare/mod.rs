@@ -83,6 +83,9 @@ fn compare_all(
 ) -> Result<(), Error> {
     let mut servers = Servers::new(arguments, runtime, progress)?;
     report.addresses = [REFERENCE, CANDIDATE].map(|side| servers.address(side));
+    if report.addresses[REFERENCE] == report.addresses[CANDIDATE] {
+        (report.notes).push("both addresses are the same".to_owned());
+    }
     let cutoff = time::now().saturating_sub(time::nanos(arguments.recent)) / SECOND;
     let requests = requests(arguments, &mut servers, cutoff, &mut report.notes)?;
     let total = requests.len();

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use vivace_traceql::{
     Aggregate, Arithmetic, BinaryOp, Body, Compare, Element, Expr, Field, Form, Intrinsic,
-    MetricsExpr, MetricsFunction, MetricsQuery, Pipeline, Query, ScalarExpr, Scope, SpansetExpr,
-    SpansetOp, Static, UnaryOp,
+    MetricsExpr, MetricsFunction, MetricsQuery, Pipeline, Query, Relation, ScalarExpr, Scope,
+    SpansetExpr, SpansetOp, Static, UnaryOp,
 };
 
 use super::answer::{Item, Items, first};
@@ -52,6 +52,14 @@ impl Rule {
     }
 }
 
+/// The conditions of the spans on the sides of a union operator.
+#[derive(Clone)]
+pub struct UnionSides {
+    pub both: String,
+    /// The side of the ancestors, or either side for siblings.
+    pub upper: String,
+}
+
 /// The parts of a query on which rules depend.
 #[derive(Default)]
 pub struct QueryFacts {
@@ -60,8 +68,7 @@ pub struct QueryFacts {
     pub comparisons: Vec<(Field, Compare, Static)>,
     /// Fields whose values are grouped or aggregated.
     aggregated: Vec<Field>,
-    /// For each union operator, the condition of a span that is on both of its sides.
-    pub on_both_sides: Vec<String>,
+    pub unions: Vec<UnionSides>,
     pub metrics: Vec<MetricsQuery>,
     is_structural: bool,
     /// The query has a form whose result in Tempo follows from its storage, on any data.
@@ -151,13 +158,21 @@ impl QueryFacts {
                 self.is_structural |= matches!(op, SpansetOp::Structural { .. });
                 if let (
                     SpansetOp::Structural {
-                        form: Form::Union, ..
+                        form: Form::Union,
+                        relation,
                     },
                     SpansetExpr::Filter(left),
                     SpansetExpr::Filter(right),
                 ) = (op, &**left, &**right)
                 {
-                    self.on_both_sides.push(format!("({left}) && ({right})"));
+                    self.unions.push(UnionSides {
+                        both: format!("({left}) && ({right})"),
+                        upper: match relation {
+                            Relation::Child | Relation::Descendant => format!("({left})"),
+                            Relation::Parent | Relation::Ancestor => format!("({right})"),
+                            Relation::Sibling => format!("(({left}) || ({right}))"),
+                        },
+                    });
                 }
                 self.spanset(left);
                 self.spanset(right);

@@ -6,7 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use vivace_sort::ColdSort;
-use vivace_traceql::{Body, Field, Hint, MetricsExpr, MetricsFunction, MetricsQuery, Static};
+use vivace_traceql::{
+    Body, Field, Hint, MetricsExpr, MetricsFunction, MetricsQuery, Query, SecondStage, Static,
+};
 
 use super::{Explained, Judge, Unexplained};
 use crate::compare::answer::{Answer, Difference, Items, differences, is_close, sum};
@@ -84,38 +86,54 @@ impl Judge<'_, '_> {
     }
 
     /// Leaves out samples that count recent spans, and series that have won a tie in `topk` or `bottomk`.
-    fn differing_samples(&self, sides: &[Items; 2]) -> Vec<Difference> {
+    fn differing_samples(&mut self, sides: &[Items; 2]) -> Vec<Difference> {
         let mut found = differences(Kind::Metrics, sides.each_ref());
         found.retain(|sample| sample.field.parse().unwrap_or(0) <= self.cutoff * 1_000);
-        let text = self
-            .request
-            .query()
-            .map(|query| query.to_string())
-            .unwrap_or_default();
-        if text.contains("topk(") || text.contains("bottomk(") {
-            let mut values: BTreeMap<String, [Vec<f64>; 2]> = BTreeMap::new();
-            for sample in &found {
-                let own = values
-                    .entry(sample.field.clone())
-                    .or_default()
-                    .iter_mut()
-                    .zip(&sample.values);
-                own.for_each(|(values, value)| {
-                    values.extend(value.as_ref().map(|value| sum([value])))
+        let ties = self.ties(&found);
+        found.retain(|sample| !ties.contains(&(sample.item.clone(), sample.field.clone())));
+        found
+    }
+
+    /// The series and times of the samples that one server has ranked in place of another series with the same value.
+    fn ties(&mut self, found: &[Difference]) -> BTreeSet<(String, String)> {
+        let Some(unranked) = self.request.query().and_then(without_ranking) else {
+            return BTreeSet::new();
+        };
+        let mut by_time: BTreeMap<&str, Vec<&Difference>> = BTreeMap::new();
+        for sample in found.iter().filter(|sample| sample.values.contains(&None)) {
+            by_time.entry(&sample.field).or_default().push(sample);
+        }
+        by_time.retain(|_, samples| {
+            let [ours, theirs] = [REFERENCE, CANDIDATE].map(|side| {
+                let present = samples
+                    .iter()
+                    .filter(|sample| sample.values[side].is_some());
+                let mut values = Vec::from_iter(present.map(|sample| sum(&sample.values[side])));
+                values.cold_sort_by(f64::total_cmp);
+                values
+            });
+            ours.len() == theirs.len() && ours.iter().zip(theirs).all(|(a, b)| is_close(*a, b))
+        });
+        let mut ties = Vec::from_iter(by_time.into_values().flatten().cloned());
+        // The server that has left a series out must have it too. One server's answer suffices: the other may refuse so many series.
+        let request = self.request.clone().with_query(unranked);
+        let mut is_confirmed = false;
+        for side in [REFERENCE, CANDIDATE] {
+            if !ties.is_empty()
+                && let Ok(all) = self.servers.follow_up(side, request.clone())
+            {
+                is_confirmed = true;
+                ties.retain(|sample| {
+                    let own = all
+                        .items
+                        .get(&sample.item)
+                        .and_then(|series| series.get(&sample.field));
+                    own.is_some_and(|own| is_close(sum(own), sum(sample.values.iter().flatten())))
                 });
             }
-            values
-                .values_mut()
-                .flatten()
-                .for_each(|values| values.cold_sort_by(f64::total_cmp));
-            values.retain(|_, [ours, theirs]| {
-                ours.len() == theirs.len() && ours.iter().zip(theirs).all(|(a, b)| is_close(*a, *b))
-            });
-            found.retain(|sample| {
-                !(values.contains_key(&sample.field) && sample.values.contains(&None))
-            });
         }
-        found
+        ties.retain(|_| is_confirmed);
+        BTreeSet::from_iter(ties.into_iter().map(|sample| (sample.item, sample.field)))
     }
 
     /// Goes on with other series if they are closer to each other, which the rule then explains.
@@ -326,6 +344,30 @@ impl Judge<'_, '_> {
         }
         Ok(explained)
     }
+}
+
+/// The query without `topk` and `bottomk`. None if it has neither.
+fn without_ranking(mut query: Query) -> Option<String> {
+    fn remove_ranking(expression: &mut MetricsExpr) {
+        let is_filter = |stage: &SecondStage| matches!(stage, SecondStage::Filter(..));
+        match expression {
+            MetricsExpr::Query(query) => query.stages.retain(is_filter),
+            MetricsExpr::Stages { inner, stages } => {
+                stages.retain(is_filter);
+                remove_ranking(inner);
+            }
+            MetricsExpr::Math { left, right, .. } => {
+                remove_ranking(left);
+                remove_ranking(right);
+            }
+            MetricsExpr::Constant(_) => {}
+        }
+    }
+    let ranked = query.to_string();
+    if let Body::Metrics(expression) = &mut query.body {
+        remove_ranking(expression);
+    }
+    Some(query.to_string()).filter(|unranked| *unranked != ranked)
 }
 
 fn distance(sample: &Difference) -> f64 {

@@ -194,7 +194,8 @@ impl Judge<'_, '_> {
         let is_of_resource = |field: &Field| field.to_string().starts_with("resource.");
         (!self.facts.fields.is_empty()
             && self.facts.fields.iter().all(is_of_resource)
-            && !key.starts_with("resource."))
+            && !key.starts_with("resource.")
+            && !key.starts_with("instrumentation."))
         .then_some(rules::TAG_FILTERS)
     }
 

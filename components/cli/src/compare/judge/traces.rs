@@ -163,11 +163,19 @@ impl Judge<'_, '_> {
         {
             return Ok(());
         }
+        if candidate.items.is_empty() {
+            return Err(failed(match reference {
+                Ok(_) => "neither server finds the trace by its ID".to_owned(),
+                Err(_) => "the candidate does not find the trace by its ID".to_owned(),
+            }));
+        }
         let is_of_root = ["root service", "name"].contains(&difference.field.as_str());
-        let is_of_listed_span =
-            difference.field.starts_with("span ") && !difference.values.contains(&None);
+        let [ours, theirs] =
+            (difference.values.each_ref()).map(|span| span.as_deref().and_then(name_and_times));
+        let is_of_attributes =
+            difference.field.starts_with("span ") && ours.is_some() && ours == theirs;
         let is_of_numbering =
-            is_of_listed_span && self.facts.fields.iter().any(rules::is_nested_set);
+            is_of_attributes && self.facts.fields.iter().any(rules::is_nested_set);
         let is_of_tree = (is_of_root && rules::has_unusual_root(&candidate.items))
             || (is_of_numbering && rules::has_unusual_tree(&candidate.items));
         // A lookup repairs such a span, and a search reports the trace's duration as its block has it.
@@ -181,26 +189,8 @@ impl Judge<'_, '_> {
         if let Some(rule) = rule.or_else(|| self.facts.rule_for(&candidate.items)) {
             return self.documented(rule);
         }
-        let adds_spans = difference.field == "matched spans"
-            || (difference.field.starts_with("span ") && difference.values[REFERENCE].is_none());
-        for condition in self
-            .facts
-            .on_both_sides
-            .clone()
-            .into_iter()
-            .filter(|_| adds_spans)
-        {
-            let request = Request::search(&format!("{{ {} && {condition} }}", is_trace(id)))
-                .within(self.range);
-            if !self
-                .servers
-                .follow_up(CANDIDATE, request)
-                .map_err(failed)?
-                .items
-                .is_empty()
-            {
-                return self.documented(rules::UNION);
-            }
+        if self.is_omitted_by_union(id, difference).map_err(failed)? {
+            return self.documented(rules::UNION);
         }
 
         // A search for the trace alone shows the largest part of it that the reference evaluates.
@@ -219,7 +209,7 @@ impl Judge<'_, '_> {
         {
             _ if stored == 0.0 => {
                 return Err(failed(
-                    "neither server finds the trace by its ID".to_owned(),
+                    "the reference does not find the trace by its ID".to_owned(),
                 ));
             }
             None => rules::BLOCK_TIMES,
@@ -236,6 +226,26 @@ impl Judge<'_, '_> {
             }
         };
         self.documented(rule)
+    }
+
+    /// Whether the reference lacks an ancestor, in a trace with a span on both sides of a union operator.
+    fn is_omitted_by_union(&mut self, id: &str, difference: &Difference) -> Result<bool, String> {
+        let span = difference.field.strip_prefix("span ");
+        let omitted = span.filter(|_| difference.values[REFERENCE].is_none());
+        if omitted.is_none() && difference.field != "matched spans" {
+            return Ok(false);
+        }
+        for sides in self.facts.unions.clone() {
+            let mut query = format!("{{ {} && {} }}", is_trace(id), sides.both);
+            if let Some(span) = omitted {
+                query += &format!(" && {{ span:id = {span:?} && {} }}", sides.upper);
+            }
+            let request = Request::search(&query).within(self.range);
+            if !self.servers.follow_up(CANDIDATE, request)?.items.is_empty() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Whether the query filters by duration while the reference has a span with a negative one, which makes Tempo skip pages.
@@ -263,6 +273,11 @@ impl Judge<'_, '_> {
 
 fn is_trace(id: &str) -> String {
     format!("trace:id = {:?}", id.trim_start_matches('0'))
+}
+
+/// The part of a span of a search that precedes its attributes.
+fn name_and_times(span: &str) -> Option<&str> {
+    Some(span.split_once("ns {")?.0)
 }
 
 fn lists_only_some_spans(trace: &Item, spss: usize) -> bool {

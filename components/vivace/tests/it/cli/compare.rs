@@ -284,6 +284,22 @@ fn recorded_answers_are_explained_and_planted_differences_are_found() -> Result 
             "/series/0/samples/0".to_owned(),
             json!({"timestampMs": "1795335540000", "value": 7}),
         ),
+        (
+            "search-0125",
+            "/traces/0/traceID".to_owned(),
+            json!("ab".repeat(16)),
+        ),
+        (
+            "search-0157",
+            "/traces/0/spanSets/0/spans/0/durationNanos".to_owned(),
+            json!("1"),
+        ),
+        (
+            "instant-0215",
+            "/series/4/labels/0/value".to_owned(),
+            json!({"stringValue": "planted"}),
+        ),
+        ("tags-0253", "/scopes/1/tags".to_owned(), Value::Null),
         ("tags-0220", "/scopes/0/tags".to_owned(), Value::Null),
         ("tags-0231", "/tagValues".to_owned(), Value::Null),
     ];
