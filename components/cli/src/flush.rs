@@ -27,8 +27,14 @@ pub fn flush(server: &str, credentials: &Credentials, timeout: Duration) -> Resu
         async { tokio::time::timeout(timeout, repeat_until_done(&server, &mut state)).await };
     let Ok(outcome) = runtime.block_on(repeat) else {
         let timeout = humantime::format_duration(timeout);
+        let hint = match state.contains("block builder") {
+            true => {
+                "\nThe block builder's log has the cause, such as a full disk or an unreachable bucket."
+            }
+            false => "",
+        };
         return Err(format!(
-            "the flush is not complete after {timeout}{}{state}",
+            "the flush is not complete after {timeout}{}{state}{hint}",
             if state.is_empty() { "" } else { ": " }
         ));
     };

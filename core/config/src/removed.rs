@@ -84,6 +84,10 @@ const REMOVED: &[(&str, &str)] = &[
         "`live_store` replaces ingesters; remove the key",
     ),
     (
+        "ingester.flush_all_on_shutdown",
+        "run `vivace backend flush` before you give up a server's disk; remove the key",
+    ),
+    (
         "ingester.lifecycler",
         "there is no ingester ring; remove the key",
     ),

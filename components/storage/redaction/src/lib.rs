@@ -85,7 +85,9 @@ impl From<ByTenant> for Document {
 /// Why a process does not know which traces are hidden.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum NotRead {
-    #[error("the pending redactions have not been loaded from the object store; retry shortly")]
+    #[error(
+        "the pending redactions have not been loaded from the object store; retry shortly, and if it persists, check that the bucket exists and is reachable"
+    )]
     Unavailable,
     #[error(
         "vivace_redactions.json in the object store is damaged, so queries could return redacted traces and are refused; restore the object, or delete it and submit the redactions of the last hour again"

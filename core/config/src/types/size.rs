@@ -32,7 +32,7 @@ const PRINTED: usize = 4;
 
 /// Why a text is no size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("not a size such as 67108864, 64MiB or 63KiB1023B")]
+#[error("not a size such as 67108864, 64MiB or 63KiB1023B; fractions are not supported")]
 pub struct SizeError;
 
 impl FromStr for Size {
