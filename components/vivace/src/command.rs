@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::io::Write as _;
 use std::process::ExitCode;
 use std::sync::Arc;
+use vivace_backend_scheduler::volume_bytes;
 
 use vivace_cli::doctor::UnflushedBlocks;
 use vivace_config::blocks::process::DiskDriver;
@@ -153,6 +154,14 @@ fn run(invocation: &Invocation) -> ExitCode {
     for blocks in UnflushedBlocks::find(&loaded.config) {
         tracing::warn!(msg = blocks.to_string(), fix = UnflushedBlocks::REMEDY);
     }
+    let storage = &loaded.config.storage.trace;
+    let is_local = storage.backend == vivace_config::blocks::object_stores::StoreKind::Local;
+    if loaded.config.read_only && is_local && !std::path::Path::new(&storage.local.path).is_dir() {
+        tracing::warn!(
+            msg = "storage.trace.local.path is not a directory, so queries find no traces; a relative path starts at this process's working directory",
+            path = storage.local.path
+        );
+    }
     let given = Given {
         expand_env: invocation.expand_env,
         has_retention: loaded.has_retention,
@@ -287,6 +296,9 @@ pub fn load_config(invocation: &Invocation) -> Result<Loaded, LoadError> {
         Ok(mut entries) => entries.next().is_some(),
         Err(error) => error.kind() != std::io::ErrorKind::NotFound,
     })?;
+    if loaded.config.target == "all" {
+        loaded.fit_log_to_volume(volume_bytes(&loaded.config.ingest_log_path()).unwrap_or(0));
+    }
     Ok(loaded)
 }
 

@@ -10,6 +10,7 @@ mod field;
 pub mod flags;
 mod limits;
 mod load;
+mod log_sizes;
 mod memory_plan;
 mod mended;
 mod overlay;

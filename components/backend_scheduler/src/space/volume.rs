@@ -36,6 +36,11 @@ pub fn output_bytes(input_bytes: u64) -> u64 {
     input_bytes.saturating_mul(2)
 }
 
+/// The size of the volume on which a directory is, or will be created. Blocks.
+pub fn volume_bytes(directory: &str) -> io::Result<u64> {
+    Ok(FileSystem::of(directory)?.total_bytes)
+}
+
 /// One measurement of the volume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Volume {

@@ -2,11 +2,12 @@
 
 use std::path::Path;
 
-use vivace_testkit::{PATIENCE, eventually};
+use vivace_bench::data::{Generator, Shape};
+use vivace_testkit::{PATIENCE, child, eventually};
 
 use crate::backend_commands::done;
 use crate::backfill::store_block;
-use crate::common::{Result, Server};
+use crate::common::{Options, Result, Server};
 use crate::load::unix_nanos;
 
 /// The server chooses nothing after its first look, when there are no blocks.
@@ -118,4 +119,27 @@ fn a_bucket_keeps_as_many_of_its_newest_blocks_as_fit_its_limit() -> Result {
         Ok((hours - (kept + 1) as f64).abs() < 0.6)
     })?;
     Ok(())
+}
+
+#[test]
+fn the_default_log_fits_a_small_volume() -> Result {
+    let Some(disk) = child::on_small_disk(128)? else {
+        return Ok(());
+    };
+    let server = Server::start_with(Options {
+        data: Some(disk.join("data")),
+        ..Options::yaml("")
+    })?;
+    let (mut generator, mut sent_bytes) = (Generator::new(1, Shape::default()), 0);
+    // Several segments of each partition.
+    while sent_bytes < 16 << 20 {
+        let body = generator.next_request(unix_nanos()).body;
+        let answer = server.post_otlp(&body)?;
+        assert_eq!(answer.status, 200, "{}", answer.text());
+        sent_bytes += body.len();
+    }
+    eventually(PATIENCE, || {
+        let reserve = server.metric("vivace_backend_scheduler_volume_reserve_bytes")?;
+        Ok(reserve == Some(f64::from(26 << 20)))
+    })
 }

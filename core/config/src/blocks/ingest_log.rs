@@ -33,6 +33,7 @@ block! {
         /// `storage.trace.wal.path`.
         path: String;
         /// Size of each preallocated segment file, from 1MiB to 4GiB. In a log of many partitions, segments start smaller and grow to it.
+        /// If neither this key nor `min_free_bytes` is set, both shrink in proportion on a volume below 16GiB.
         segment_size: Size = Size(64 * MIB);
         /// Number of partitions, at most 4096. 0 means one per eight shards; several shards get at least two. Fixed once the log has been created.
         partitions: u32;
@@ -44,9 +45,10 @@ block! {
         max_commit_interval: Duration;
         /// Maximum bytes per fsync, from 64KiB to 1GiB.
         max_commit_bytes: Size = Size(8 * MIB);
-        /// Maximum record size, at most half of `segment_size`. Larger records are rejected.
+        /// Maximum record size, at most 32MiB or half of `segment_size`, whichever is more. Larger records are rejected.
         max_record_size: Size = Size(32 * MIB);
-        /// Writes are rejected with a retryable error while the disk has less free space than this.
+        /// Writes are rejected with a retryable error while the disk has less free space than this. The default is
+        /// lower on a volume below 16GiB, as for `segment_size`.
         min_free_bytes: Size = Size(256 * MIB);
     }
 }

@@ -471,10 +471,15 @@ fn ingest_log(config: &Config, found: &mut Found) {
         "ingest_log.embedded.segment_size",
         "must be from 1MiB to 4GiB",
     );
+    // A record that is larger than a segment gets a segment of its own size.
+    let default_record_bytes = crate::blocks::ingest_log::EmbeddedLog::default()
+        .max_record_size
+        .0;
+    let max_record_bytes = default_record_bytes.max(embedded.segment_size.0 / 2);
     found.add_if(
-        embedded.max_record_size.0 == 0 || embedded.max_record_size.0 > embedded.segment_size.0 / 2,
+        !(1..=max_record_bytes).contains(&embedded.max_record_size.0),
         "ingest_log.embedded.max_record_size",
-        "must be above 0 and at most half of segment_size",
+        "must be above 0, and at most 32MiB or half of segment_size",
     );
     found.add_if(
         embedded.max_bytes.0 != 0

@@ -22,7 +22,7 @@ server:
 internal_server: {enable: true, log_request_exclude_headers_list: "a b"}
 ingest_log:
   backend: kafka
-  embedded: {segment_size: 1KiB}
+  embedded: {segment_size: 1KiB, max_record_size: 33MiB}
 distributor:
   receivers: {kafka: {}}
   forwarders: [{name: a, backend: otlpgrpc}]

@@ -1,0 +1,58 @@
+//! The default sizes of the embedded log on a small volume.
+
+use crate::load::Loaded;
+use crate::types::{MIB, Size};
+
+/// A segment takes at most this fraction of its volume. The log's working set then fits into a tenth of the volume.
+const SEGMENTS_PER_VOLUME: u64 = 256;
+const MIN_SEGMENT_BYTES: u64 = 2 * MIB;
+
+impl Loaded {
+    /// Scales `segment_size` and `min_free_bytes` down to a volume of so many bytes, unless one of them is set.
+    pub fn fit_log_to_volume(&mut self, volume_bytes: u64) {
+        let log = &mut self.config.ingest_log.embedded;
+        let segment_bytes = (volume_bytes / SEGMENTS_PER_VOLUME / MIB * MIB).max(MIN_SEGMENT_BYTES);
+        // Some file systems report no size.
+        if self.has_log_sizes || volume_bytes == 0 || segment_bytes >= log.segment_size.0 {
+            return;
+        }
+        log.min_free_bytes = Size(log.min_free_bytes.0 / log.segment_size.0 * segment_bytes);
+        log.segment_size = Size(segment_bytes);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::types::{GIB, MIB};
+    use crate::{Invocation, Source, View, load};
+
+    fn loaded(text: &str) -> crate::Loaded {
+        let source = Source { name: "test", text };
+        load(&Invocation::default(), Some(source), &|_| None).unwrap()
+    }
+
+    #[test]
+    fn only_default_sizes_shrink_and_the_result_is_a_valid_configuration() {
+        for (keys, volume, expected) in [
+            ("", 4 * GIB, (16, 64)),
+            ("", GIB - 50 * MIB, (3, 12)),
+            ("", 100 * MIB, (2, 8)),
+            ("", 16 * GIB, (64, 256)),
+            ("", 1024 * GIB, (64, 256)),
+            ("", 0, (64, 256)),
+            ("min_free_bytes: 256MiB", GIB, (64, 256)),
+            ("segment_size: 32MiB", GIB, (32, 256)),
+        ] {
+            let storage = "storage: {trace: {backend: local, local: {path: /b}, wal: {path: /w}}}";
+            let mut fitted = loaded(&format!("{storage}\ningest_log: {{embedded: {{{keys}}}}}"));
+            fitted.fit_log_to_volume(volume);
+            let reloaded = loaded(&fitted.config.to_yaml(View::Full));
+            let log = reloaded.config.ingest_log.embedded;
+            assert_eq!(
+                (log.segment_size.0 / MIB, log.min_free_bytes.0 / MIB),
+                expected,
+                "{keys} {volume}"
+            );
+        }
+    }
+}
