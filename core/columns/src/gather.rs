@@ -5,7 +5,7 @@ use crate::column::Level;
 use crate::recode::{Pool, Recoder};
 
 /// A sparse column gets a table of its cells if at least one in so many of its owners is looked up.
-const OWNERS_PER_LOOKUP: usize = 32;
+pub(crate) const OWNERS_PER_LOOKUP: usize = 32;
 
 impl Cells {
     /// Returns a column whose owner `n` has the value of `sources[n]`, or none if there is no such owner.

@@ -1,22 +1,22 @@
 //! Columns of the parent scope: another column's cells, moved from spans to their children.
 
-use std::ops::Range;
-
 use vivace_pause::Pacer;
 
 use crate::batch::pause::parts;
+use crate::bitmap::Bitmap;
 use crate::cells::{CellKind, Cells};
 use crate::chunk::Chunk;
 use crate::column::{Column, Level};
+use crate::gather::OWNERS_PER_LOOKUP;
 use crate::group::kinds_of;
 use crate::tree::NO_PARENT;
 
-/// What the parents of the spans of some traces (ascending; None: all) have in `source`, a column of spans or resources. That and
-/// `Column::ParentRow` must be loaded for these traces.
+/// What the parents of some spans (None: all) have in `source`, a column of spans or resources. That and
+/// `Column::ParentRow` must be loaded for their traces.
 pub(crate) async fn of_parents(
     chunk: &dyn Chunk,
     source: &Column,
-    traces: Option<&[u32]>,
+    children: Option<&Bitmap>,
     pause: &mut Pacer,
 ) -> Cells {
     let shape = chunk.shape();
@@ -27,14 +27,12 @@ pub(crate) async fn of_parents(
     if values.is_empty() && values.hidden.is_empty() {
         return nil;
     }
-    let ranges: Vec<Range<u32>> = match traces {
-        Some(traces) => traces.iter().map(|&one| shape.spans_of(one)).collect(),
-        None => parts(shape.spans() as usize)
-            .map(|part| part.start as u32..part.end as u32)
-            .collect(),
-    };
+    let all = Bitmap::full(shape.spans());
+    let children = children.unwrap_or(&all);
+    let spans = children.count() as usize;
     // Parents come in any order, so a sparse column would take a binary search for each span.
-    let cell_of = values.at.as_ref().filter(|_| traces.is_none()).map(|at| {
+    let is_worth_a_table = spans * OWNERS_PER_LOOKUP >= values.owners as usize;
+    let cell_of = values.at.as_ref().filter(|_| is_worth_a_table).map(|at| {
         let mut cell_of = vec![u32::MAX; at.last().map_or(0, |last| *last as usize + 1)];
         for (cell, &owner) in (0..).zip(at) {
             if let Some(place) = cell_of.get_mut(owner as usize) {
@@ -43,16 +41,16 @@ pub(crate) async fn of_parents(
         }
         cell_of
     });
-    let spans: usize = ranges.iter().map(Range::len).sum();
     let expected = match values.at {
         None => spans,
         Some(_) => spans.min(values.len()),
     };
     let (mut at, mut bits) = (Vec::with_capacity(expected), Vec::with_capacity(expected));
     let (mut kinds, mut hidden) = (Vec::with_capacity(expected), Vec::new());
-    for range in ranges {
-        let count = range.len();
-        for span in range {
+    for part in parts(shape.spans() as usize) {
+        let part = part.start as u32..part.end as u32;
+        let count = children.count_of(part.clone()) as usize;
+        for span in children.iter_range(part) {
             let owner = match (rows.get(span), values.level) {
                 ((CellKind::Int, row), Level::Resource) => {
                     shape.resource_of_span.get(row as usize).copied()

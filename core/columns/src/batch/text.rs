@@ -6,12 +6,14 @@ use vivace_model::View;
 /// The id of a text, None when the batch does not have it. Goes through the dictionary, but looks at texts of the same length only.
 pub(super) fn find_string(view: &View<'_>, text: &str) -> Option<u32> {
     let (starts, _) = view.string_starts().as_bytes().as_chunks::<4>();
-    let data = view.string_data();
+    let (data, text) = (view.string_data(), text.as_bytes());
     let mut starts = starts.iter().map(|start| u32::from_le_bytes(*start));
     let mut start = starts.next()? as usize;
     let found = starts.position(|end| {
         let range = std::mem::replace(&mut start, end as usize)..end as usize;
-        range.len() == text.len() && data.get(range) == Some(text.as_bytes())
+        // Most texts of that length differ in their first byte, which saves the call that compares them.
+        range.len() == text.len()
+            && (data.get(range)).is_some_and(|other| other.first() == text.first() && other == text)
     });
     found.map(|id| id as u32)
 }

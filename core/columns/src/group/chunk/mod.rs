@@ -337,7 +337,7 @@ impl Chunk for GroupChunk<'_> {
             if let Some(source) = column.in_parent()
                 && (self.picked.remove(column).is_some() || !self.columns.contains_key(column))
             {
-                Box::pin(self.load_of_parents(column, source)).await?;
+                Box::pin(self.load_of_parents(column, source, None)).await?;
             }
         }
         let mut plans: Vec<(&Column, Plan)> = Vec::new();
@@ -404,7 +404,16 @@ impl Chunk for GroupChunk<'_> {
         keep: Option<&Bitmap>,
         spans: &Bitmap,
     ) -> Result<(), LoadError> {
-        let others = self.select_packed(columns, spans)?;
+        let mut own = Vec::new();
+        for column in columns {
+            let is_loaded = self.columns.contains_key(column) && !self.picked.contains_key(column);
+            match column.in_parent() {
+                Some(_) if is_loaded => {}
+                Some(source) => Box::pin(self.load_of_parents(column, source, Some(spans))).await?,
+                None => own.push(column.clone()),
+            }
+        }
+        let others = self.select_packed(&own, spans)?;
         self.load(&others, keep).await
     }
 

@@ -13,11 +13,13 @@ use crate::group::error::LoadError;
 use crate::of_parent::of_parents;
 
 impl GroupChunk<'_> {
-    /// For all traces: callers decide by the columns that they name which may be loaded for fewer, and they do not name `source`.
+    /// For some spans (None: all). `source` is loaded for all traces: callers decide by the columns that they name which may be loaded
+    /// for fewer, and they do not name it.
     pub(super) async fn load_of_parents(
         &mut self,
         column: &Column,
         source: Column,
+        children: Option<&Bitmap>,
     ) -> Result<(), LoadError> {
         let sources = [source, Column::ParentRow];
         for source in &sources {
@@ -26,7 +28,13 @@ impl GroupChunk<'_> {
             }
         }
         self.load(&sources, None).await?;
-        self.insert_of_parents(column, &sources[0], None).await
+        self.insert_of_parents(column, &sources[0], children)
+            .await?;
+        if children.is_some() {
+            // It has no trace whole, so any later load replaces it.
+            self.picked.insert(column.clone(), Arc::default());
+        }
+        Ok(())
     }
 
     /// For a few traces.
@@ -40,7 +48,8 @@ impl GroupChunk<'_> {
         let mut keep = Bitmap::empty(self.layout.shape.traces());
         traces.iter().for_each(|trace| keep.insert(*trace));
         self.load_picked(&sources, &keep).await?;
-        self.insert_of_parents(column, &sources[0], Some(&traces[..]))
+        let children = self.layout.shape.spans_of_all(&keep);
+        self.insert_of_parents(column, &sources[0], Some(&children))
             .await?;
         self.picked.insert(column.clone(), traces.clone());
         Ok(())
@@ -50,10 +59,10 @@ impl GroupChunk<'_> {
         &mut self,
         column: &Column,
         source: &Column,
-        traces: Option<&[u32]>,
+        children: Option<&Bitmap>,
     ) -> Result<(), LoadError> {
         let mut pause = Pacer::new(self.source.pause, CELLS_PER_PAUSE);
-        let cells = of_parents(&*self, source, traces, &mut pause).await;
+        let cells = of_parents(&*self, source, children, &mut pause).await;
         let leaf = self.leaf_for_errors(source);
         self.source.hold(leaf, cells.memory_bytes())?;
         self.columns.insert(column.clone(), Arc::new(cells));

@@ -65,8 +65,12 @@ fn a_large_chunk_has_the_values_of_live_data() {
         let mut chunk = open_with(&block, 0..7_000, &kept);
         let spans = chunk.shape().spans_of_all(&some(&traces));
         let with_names = [&columns[..], &[Column::Intrinsic(Intrinsic::Name)]].concat();
+        let fewer = chunk.shape().spans_of_all(&some(&traces[..1]));
+        block_on(chunk.load_selected(&with_names, None, &fewer)).unwrap();
         block_on(chunk.load_selected(&with_names, None, &spans)).unwrap();
         assert_eq!(values(&chunk, &traces), expected);
+        block_on(chunk.load(&columns, None)).unwrap();
+        assert_eq!(values(&chunk, &[2, 4_000]), values(&live, &[2, 4_000]));
     }
 
     // One part of a metrics query may read names of a few traces, and the next those of the parents in all.
