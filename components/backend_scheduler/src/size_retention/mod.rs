@@ -198,11 +198,14 @@ impl SizeRetention {
         ((limit < u64::MAX).then_some(limit), is_exempt)
     }
 
-    /// Lowers the bucket's limit to what fits on the volume. The ingest log grows within the headroom, so that much is given up at once.
+    /// Lowers the bucket's limit to what fits on the volume. What the process's own logs take is given up at once, and so is the
+    /// headroom, in which new blocks are built.
     fn fit_to_volume(&self, configured: u64, volume: &Volume, block_bytes: u64) -> u64 {
         let wanted = configured.min(plan::volume_limit(volume, block_bytes).unwrap_or(u64::MAX));
         let tolerance = volume.headroom_bytes;
-        let limit = self.fitting_limit.borrow_mut().follow(wanted, tolerance);
+        let with_logs = wanted.saturating_add(volume.own_log_bytes);
+        let with_logs = self.fitting_limit.borrow_mut().follow(with_logs, tolerance);
+        let limit = configured.min(with_logs.saturating_sub(volume.own_log_bytes));
         // Once the fall is accepted, the limit may go below it by the tolerance at once.
         let is_at_risk = limit > wanted && block_bytes > wanted.saturating_sub(tolerance);
         let warned_at = self.volume_warned_at.get();

@@ -232,6 +232,7 @@ mod tests {
             free_bytes: 600,
             log_minimum_bytes: 300,
             headroom_bytes: 100,
+            own_log_bytes: 0,
             frees_late: false,
         };
         let limit = |size, retention_percentage| {

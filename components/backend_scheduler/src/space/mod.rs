@@ -228,6 +228,7 @@ mod tests {
             free_bytes: 400,
             log_minimum_bytes: 100,
             headroom_bytes: 50,
+            own_log_bytes: 0,
             frees_late: false,
         });
         space.block_bytes = 30;

@@ -49,6 +49,8 @@ pub struct Volume {
     /// The free bytes that the ingest log needs to add a segment. 0 if the log is elsewhere.
     pub log_minimum_bytes: u64,
     pub headroom_bytes: u64,
+    /// The bytes of this process's ingest log and sampler logs on the volume. They are measured only under a limit by size.
+    pub own_log_bytes: u64,
     /// Whether deleted files count as free only after a while, as on ZFS and Btrfs.
     pub frees_late: bool,
 }
@@ -60,13 +62,25 @@ impl Volume {
             return None;
         }
         let bucket = config.storage.trace.local.path.clone();
-        let log = (config.target == "all").then(|| config.ingest_log_path());
+        let local = &config.storage.trace.local;
+        let has_limit = local.retention_size.0 > 0 || local.retention_percentage > 0.0;
+        // With the levels of directories in each. The sampler has two logs, which can lie inside the ingest log's directory.
+        let logs = (config.target == "all").then(|| {
+            [
+                (config.ingest_log_path(), 1),
+                (config.adaptive_traces_path(), 2),
+            ]
+        });
         let measured = side::blocking(move || {
             let bucket = FileSystem::of(&bucket).ok()?;
-            let log = log.and_then(|log| FileSystem::of(&log).ok());
-            Some((bucket, log.is_some_and(|log| log.shares_space(&bucket))))
+            let is_beside =
+                |log: &str| FileSystem::of(log).is_ok_and(|log| log.shares_space(&bucket));
+            let has_log = logs.as_ref().is_some_and(|[(log, _), _]| is_beside(log));
+            let counted = (logs.iter().flatten()).filter(|(log, _)| has_limit && is_beside(log));
+            let log_bytes = counted.map(|(log, depth)| file_bytes_in(Path::new(log), *depth));
+            Some((bucket, has_log, log_bytes.sum()))
         });
-        let (bucket, has_log) = measured.await.ok()??;
+        let (bucket, has_log, own_log_bytes) = measured.await.ok()??;
         let log = &config.ingest_log.embedded;
         let (segment_bytes, min_free_bytes) = match has_log {
             true => (log.segment_size.0, log.min_free_bytes.0),
@@ -75,6 +89,7 @@ impl Volume {
         (bucket.total_bytes > 0).then(|| Self {
             total_bytes: bucket.total_bytes,
             free_bytes: bucket.free_bytes,
+            own_log_bytes,
             frees_late: [BTRFS_MAGIC, ZFS_MAGIC].contains(&bucket.magic),
             log_minimum_bytes: min_free_bytes.saturating_add(segment_bytes),
             headroom_bytes: (bucket.total_bytes / HEADROOM_FRACTION)
@@ -114,6 +129,17 @@ impl Volume {
     pub(crate) fn room_for_backfill(&self, block_bytes: u64) -> u64 {
         (self.room_for_merges()).saturating_sub(self.backfill_margin_bytes(block_bytes))
     }
+}
+
+/// The allocated bytes of the files in a directory, down to so many levels of directories. Blocks.
+fn file_bytes_in(directory: &Path, depth: u32) -> u64 {
+    let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
+    let bytes = entries.map(|entry| match entry.metadata() {
+        Ok(file) if file.is_file() => file.blocks() * 512,
+        Ok(other) if other.is_dir() && depth > 0 => file_bytes_in(&entry.path(), depth - 1),
+        _ => 0,
+    });
+    bytes.sum()
 }
 
 #[derive(Clone, Copy)]

@@ -143,3 +143,33 @@ fn the_default_log_fits_a_small_volume() -> Result {
         Ok(reserve == Some(f64::from(26 << 20)))
     })
 }
+
+#[test]
+fn the_limit_by_size_gives_way_at_once_to_the_servers_own_logs() -> Result {
+    let Some(disk) = child::on_small_disk(128)? else {
+        return Ok(());
+    };
+    let mut server = Server::prepare(Options {
+        data: Some(disk.join("data")),
+        ..Options::yaml(format!(
+            "adaptive_traces: {{path: {}/sampler}}\n",
+            disk.display()
+        ))
+    })?;
+    server.insert_config("    local:\n", "      retention_percentage: 80\n")?;
+    server.launch()?;
+    server.wait_ready()?;
+    let limit = || -> Result<u64> {
+        Ok(server
+            .metric("vivace_retention_bucket_limit_bytes")?
+            .unwrap_or(0.0) as u64
+            >> 20)
+    };
+    eventually(PATIENCE, || limit().map(|mebibytes| mebibytes > 70))?;
+    let partition = disk.join("sampler/spans/partition-00000");
+    std::fs::create_dir_all(&partition)?;
+    std::fs::write(partition.join("segment"), vec![1; 64 << 20])?;
+    eventually(PATIENCE, || {
+        limit().map(|mebibytes| (1..40).contains(&mebibytes))
+    })
+}
