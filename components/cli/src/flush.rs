@@ -27,12 +27,7 @@ pub fn flush(server: &str, credentials: &Credentials, timeout: Duration) -> Resu
         async { tokio::time::timeout(timeout, repeat_until_done(&server, &mut state)).await };
     let Ok(outcome) = runtime.block_on(repeat) else {
         let timeout = humantime::format_duration(timeout);
-        let hint = match state.contains("block builder") {
-            true => {
-                "\nThe block builder's log has the cause, such as a full disk or an unreachable bucket."
-            }
-            false => "",
-        };
+        let hint = "\nIf it makes no progress, look for a full disk or an unreachable bucket in the log of the server or its block builders.";
         return Err(format!(
             "the flush is not complete after {timeout}{}{state}{hint}",
             if state.is_empty() { "" } else { ": " }

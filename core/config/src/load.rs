@@ -44,8 +44,10 @@ pub struct Loaded {
     pub has_retention: bool,
     /// The same for `live_store.max_block_bytes`.
     pub has_block_bytes: bool,
-    /// The same for `segment_size` or `min_free_bytes` of the embedded log.
-    pub has_log_sizes: bool,
+    /// The same for `ingest_log.embedded.segment_size`.
+    pub has_segment_size: bool,
+    /// The same for `ingest_log.embedded.min_free_bytes`.
+    pub has_min_free_bytes: bool,
     /// An overlay or a flag has moved the built-in `storage.trace.wal.path`, and the ingest log still has its built-in path.
     pub is_log_left_behind: bool,
 }
@@ -226,8 +228,8 @@ fn load_layers(
     Ok(Loaded {
         has_retention: given.has("backend_worker.compaction.block_retention"),
         has_block_bytes: given.has("live_store.max_block_bytes"),
-        has_log_sizes: given.has("ingest_log.embedded.segment_size")
-            || given.has("ingest_log.embedded.min_free_bytes"),
+        has_segment_size: given.has("ingest_log.embedded.segment_size"),
+        has_min_free_bytes: given.has("ingest_log.embedded.min_free_bytes"),
         is_log_left_behind: config.target == "all"
             && !config.read_only
             && config.storage.trace.wal.path != first_wal_path

@@ -6,18 +6,23 @@ use crate::types::{MIB, Size};
 /// A segment takes at most this fraction of its volume. The log's working set then fits into a tenth of the volume.
 const SEGMENTS_PER_VOLUME: u64 = 256;
 const MIN_SEGMENT_BYTES: u64 = 2 * MIB;
+/// So many such segments stay free, for the blocks that drain the log.
+const FREE_SEGMENTS: u64 = 4;
 
 impl Loaded {
-    /// Scales `segment_size` and `min_free_bytes` down to a volume of so many bytes, unless one of them is set.
+    /// Lowers the defaults of `segment_size` and `min_free_bytes` to fit a volume of so many bytes. 0: its size is unknown.
     pub fn fit_log_to_volume(&mut self, volume_bytes: u64) {
-        let log = &mut self.config.ingest_log.embedded;
-        let segment_bytes = (volume_bytes / SEGMENTS_PER_VOLUME / MIB * MIB).max(MIN_SEGMENT_BYTES);
-        // Some file systems report no size.
-        if self.has_log_sizes || volume_bytes == 0 || segment_bytes >= log.segment_size.0 {
+        if volume_bytes == 0 {
             return;
         }
-        log.min_free_bytes = Size(log.min_free_bytes.0 / log.segment_size.0 * segment_bytes);
-        log.segment_size = Size(segment_bytes);
+        let log = &mut self.config.ingest_log.embedded;
+        let segment_bytes = (volume_bytes / SEGMENTS_PER_VOLUME / MIB * MIB).max(MIN_SEGMENT_BYTES);
+        if !self.has_segment_size {
+            log.segment_size = Size(log.segment_size.0.min(segment_bytes));
+        }
+        if !self.has_min_free_bytes {
+            log.min_free_bytes = Size(log.min_free_bytes.0.min(FREE_SEGMENTS * segment_bytes));
+        }
     }
 }
 
@@ -40,8 +45,8 @@ mod tests {
             ("", 16 * GIB, (64, 256)),
             ("", 1024 * GIB, (64, 256)),
             ("", 0, (64, 256)),
-            ("min_free_bytes: 256MiB", GIB, (64, 256)),
-            ("segment_size: 32MiB", GIB, (32, 256)),
+            ("min_free_bytes: 256MiB", GIB, (4, 256)),
+            ("segment_size: 32MiB", GIB, (32, 16)),
         ] {
             let storage = "storage: {trace: {backend: local, local: {path: /b}, wal: {path: /w}}}";
             let mut fitted = loaded(&format!("{storage}\ningest_log: {{embedded: {{{keys}}}}}"));

@@ -23,6 +23,9 @@ const UNFIT: [(u32, &str); 3] = [
     ),
 ];
 
+/// The segments that the ingest log and the logs of the sampler take at the start, with two partitions.
+const WORKING_SEGMENTS: u64 = 8;
+
 struct Measured {
     /// In ascending order; never empty.
     syncs: Vec<Duration>,
@@ -138,6 +141,11 @@ fn judge(
             size(needed)
         );
         findings.push(finding(Severity::Failure, &text).fix("free some space, or grow the volume"));
+    } else if folder.key == INGEST_LOG_KEY
+        && *free < needed.saturating_add(WORKING_SEGMENTS * segment_bytes)
+    {
+        let text = "is nearly full: exports may be refused, since each partition preallocates two segments, and sampling needs more";
+        findings.push(finding(Severity::Warning, text).fix("free some space, or grow the volume"));
     }
     let unfit = UNFIT.iter().find(|(magic, _)| magic == file_system);
     if let Some((_, what)) = unfit.filter(|_| is_durable) {
@@ -196,7 +204,11 @@ mod tests {
             path: "/data".into(),
             used: DirectoryUse::Durable,
         };
-        for (free, last) in [(119, Severity::Failure), (120, Severity::Ok)] {
+        for (free, last) in [
+            (119, Severity::Failure),
+            (120, Severity::Warning),
+            (280, Severity::Ok),
+        ] {
             let measured = Measured {
                 syncs: vec![Duration::ZERO],
                 free,

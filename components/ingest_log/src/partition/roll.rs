@@ -16,7 +16,7 @@ use crate::index::SparseIndex;
 use crate::limits::{
     FIRST_SEGMENT_BYTES, LEAST_SEGMENTS, PREPARE_BACKOFF_MAX, PREPARE_BACKOFF_MIN,
 };
-use crate::{Config, dir};
+use crate::{Config, Shortage, dir};
 
 /// The segment after the current one.
 pub(super) enum Spare {
@@ -226,24 +226,36 @@ impl Partition {
                 path: self.dir().to_path_buf(),
                 free_bytes,
                 needed_bytes,
-                shortage: crate::Shortage::Reserve,
+                shortage: Shortage::Reserve,
             });
         }
+        let mut is_created = false;
         let reserved = async {
             // Never the file of an attempt that failed: its sync may have failed.
             let file = dir::create_fresh(&path).await?;
+            is_created = true;
             reserve(&file, 0, capacity).await?;
             file.sync_data().await?;
             std::io::Result::Ok(file)
         };
-        match reserved.await {
-            Ok(file) => Ok(blank(file, capacity)),
-            Err(error) => {
-                // What it got of the space helps others more.
-                let _ = disk::remove_file(&path).await;
-                Err(dir::failed_writing("prepare", self.dir(), &path, needed_bytes, error).await)
-            }
+        let error = match reserved.await {
+            Ok(file) => return Ok(blank(file, capacity)),
+            Err(error) => error,
+        };
+        // What it got of the space helps others more.
+        let _ = disk::remove_file(&path).await;
+        let mut error =
+            dir::failed_writing("prepare", self.dir(), &path, needed_bytes, error).await;
+        // The file got its inode. Bytes can be free again if another partition has failed at the same time.
+        if let Error::DiskFull {
+            shortage: shortage @ Shortage::Inodes,
+            ..
+        } = &mut error
+            && is_created
+        {
+            *shortage = Shortage::Bytes;
         }
+        Err(error)
     }
 
     /// Tells the other partitions what this one has on the disk, and so many bytes more. Returns the former.

@@ -33,7 +33,7 @@ block! {
         /// `storage.trace.wal.path`.
         path: String;
         /// Size of each preallocated segment file, from 1MiB to 4GiB. In a log of many partitions, segments start smaller and grow to it.
-        /// If neither this key nor `min_free_bytes` is set, both shrink in proportion on a volume below 16GiB.
+        /// On a volume below 16GiB, the default is 1/256 of the volume.
         segment_size: Size = Size(64 * MIB);
         /// Number of partitions, at most 4096. 0 means one per eight shards; several shards get at least two. Fixed once the log has been created.
         partitions: u32;
@@ -47,8 +47,8 @@ block! {
         max_commit_bytes: Size = Size(8 * MIB);
         /// Maximum record size, at most 32MiB or half of `segment_size`, whichever is more. Larger records are rejected.
         max_record_size: Size = Size(32 * MIB);
-        /// Writes are rejected with a retryable error while the disk has less free space than this. The default is
-        /// lower on a volume below 16GiB, as for `segment_size`.
+        /// Writes are rejected with a retryable error while the disk has less free space than this. On a volume below 16GiB,
+        /// the default is 1/64 of the volume.
         min_free_bytes: Size = Size(256 * MIB);
     }
 }
