@@ -101,7 +101,7 @@ pub enum Shortage {
     /// The log's own check: a new segment would not leave `min_free_bytes`.
     #[error(
         " for a new segment (ingest_log.embedded.segment_size) and the space that must stay free \
-         (ingest_log.embedded.min_free_bytes); free some space, enlarge the volume, or lower these settings"
+         (ingest_log.embedded.min_free_bytes); free some space, enlarge the volume, or lower both settings"
     )]
     Reserve,
     #[error("; free some space, or enlarge the volume")]

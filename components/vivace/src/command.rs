@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::io::Write as _;
 use std::process::ExitCode;
 use std::sync::Arc;
-use vivace_backend_scheduler::volume_bytes;
+use vivace_backend_scheduler::{limited_volume_bytes, volume_bytes};
 
 use vivace_cli::doctor::UnflushedBlocks;
 use vivace_config::blocks::process::DiskDriver;
@@ -298,6 +298,10 @@ pub fn load_config(invocation: &Invocation) -> Result<Loaded, LoadError> {
     })?;
     if loaded.config.target == "all" {
         loaded.fit_log_to_volume(volume_bytes(&loaded.config.ingest_log_path()).unwrap_or(0));
+        let sampler_path = loaded.config.adaptive_traces_path();
+        if let Some(bytes) = limited_volume_bytes(&loaded.config, &sampler_path) {
+            loaded.limit_recent_spans(bytes);
+        }
     }
     Ok(loaded)
 }

@@ -1,4 +1,4 @@
-//! The default sizes of the embedded log on a small volume.
+//! The default sizes of the embedded logs, where they depend on the volume.
 
 use crate::load::Loaded;
 use crate::types::{MIB, Size};
@@ -8,20 +8,29 @@ const SEGMENTS_PER_VOLUME: u64 = 256;
 const MIN_SEGMENT_BYTES: u64 = 2 * MIB;
 /// So many such segments stay free, for the blocks that drain the log.
 const FREE_SEGMENTS: u64 = 4;
+/// Beside a bucket with a limit by size, recent spans take at most this fraction of the volume.
+const RECENT_SPANS_FRACTION: u64 = 8;
 
 impl Loaded {
     /// Lowers the defaults of `segment_size` and `min_free_bytes` to fit a volume of so many bytes. 0: its size is unknown.
     pub fn fit_log_to_volume(&mut self, volume_bytes: u64) {
-        if volume_bytes == 0 {
+        // Whoever has chosen a segment size relies on the documented `min_free_bytes` beside it.
+        if volume_bytes == 0 || self.has_segment_size {
             return;
         }
         let log = &mut self.config.ingest_log.embedded;
         let segment_bytes = (volume_bytes / SEGMENTS_PER_VOLUME / MIB * MIB).max(MIN_SEGMENT_BYTES);
-        if !self.has_segment_size {
-            log.segment_size = Size(log.segment_size.0.min(segment_bytes));
-        }
+        log.segment_size = Size(log.segment_size.0.min(segment_bytes));
         if !self.has_min_free_bytes {
             log.min_free_bytes = Size(log.min_free_bytes.0.min(FREE_SEGMENTS * segment_bytes));
+        }
+    }
+
+    /// Gives the sampler's recent spans a limit, unless they have one. Retention by size would delete all blocks to make room for them.
+    pub fn limit_recent_spans(&mut self, volume_bytes: u64) {
+        let recent_bytes = &mut self.config.adaptive_traces.recent_bytes;
+        if recent_bytes.0 == 0 {
+            *recent_bytes = Size(volume_bytes / RECENT_SPANS_FRACTION);
         }
     }
 }
@@ -46,7 +55,7 @@ mod tests {
             ("", 1024 * GIB, (64, 256)),
             ("", 0, (64, 256)),
             ("min_free_bytes: 256MiB", GIB, (4, 256)),
-            ("segment_size: 32MiB", GIB, (32, 16)),
+            ("segment_size: 32MiB", GIB, (32, 256)),
         ] {
             let storage = "storage: {trace: {backend: local, local: {path: /b}, wal: {path: /w}}}";
             let mut fitted = loaded(&format!("{storage}\ningest_log: {{embedded: {{{keys}}}}}"));

@@ -77,6 +77,8 @@ pub struct SizeRetention {
     rules: RefCell<BTreeMap<String, TenantRule>>,
     /// What fits on the volume, up to the bucket's configured limit.
     fitting_limit: RefCell<DelayedLimit>,
+    /// Whether other files displaced blocks in the last round. In one round alone, a file may have changed while it was measured.
+    was_at_risk: Cell<bool>,
     volume_warned_at: Cell<Option<Instant>>,
     marked: IntCounter,
     deleted: IntCounter,
@@ -108,6 +110,7 @@ impl SizeRetention {
             sizes: RefCell::default(),
             rules: RefCell::default(),
             fitting_limit: RefCell::default(),
+            was_at_risk: Cell::new(false),
             volume_warned_at: Cell::new(None),
             failures: Cell::new(0),
             marked: counter(
@@ -209,7 +212,11 @@ impl SizeRetention {
         // Once the fall is accepted, the limit may go below it by the tolerance at once.
         let is_at_risk = limit > wanted && block_bytes > wanted.saturating_sub(tolerance);
         let warned_at = self.volume_warned_at.get();
-        if is_at_risk && warned_at.is_none_or(|at| at.elapsed() >= VOLUME_WARNING_INTERVAL) {
+        let was_at_risk = self.was_at_risk.replace(is_at_risk);
+        if is_at_risk
+            && was_at_risk
+            && warned_at.is_none_or(|at| at.elapsed() >= VOLUME_WARNING_INTERVAL)
+        {
             self.volume_warned_at.set(Some(Instant::now()));
             tracing::warn!(
                 free_bytes = volume.free_bytes,

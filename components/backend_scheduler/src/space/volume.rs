@@ -13,6 +13,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use vivace_config::Config;
+use vivace_config::blocks::object_stores::StoreKind;
 use vivace_shards::side;
 use vivace_storage::Storage;
 
@@ -41,6 +42,21 @@ pub fn volume_bytes(directory: &str) -> io::Result<u64> {
     Ok(FileSystem::of(directory)?.total_bytes)
 }
 
+/// The size of a local bucket's volume, if the bucket has a limit by size and shares the volume with a directory. Blocks.
+pub fn limited_volume_bytes(config: &Config, directory: &str) -> Option<u64> {
+    let trace = &config.storage.trace;
+    if trace.backend != StoreKind::Local || !has_size_limit(config) {
+        return None;
+    }
+    let bucket = FileSystem::of(&trace.local.path).ok()?;
+    (FileSystem::of(directory).ok()?.shares_space(&bucket)).then_some(bucket.total_bytes)
+}
+
+fn has_size_limit(config: &Config) -> bool {
+    let local = &config.storage.trace.local;
+    local.retention_size.0 > 0 || local.retention_percentage > 0.0
+}
+
 /// One measurement of the volume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Volume {
@@ -62,8 +78,7 @@ impl Volume {
             return None;
         }
         let bucket = config.storage.trace.local.path.clone();
-        let local = &config.storage.trace.local;
-        let has_limit = local.retention_size.0 > 0 || local.retention_percentage > 0.0;
+        let has_limit = has_size_limit(config);
         // With the levels of directories in each. The sampler has two logs, which can lie inside the ingest log's directory.
         let logs = (config.target == "all").then(|| {
             [

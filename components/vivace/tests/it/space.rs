@@ -166,6 +166,8 @@ fn the_limit_by_size_gives_way_at_once_to_the_servers_own_logs() -> Result {
             >> 20)
     };
     eventually(PATIENCE, || limit().map(|mebibytes| mebibytes > 70))?;
+    let config = server.get("/status/config")?.text();
+    assert!(config.contains("recent_bytes: 16MiB"), "{config}");
     let partition = disk.join("sampler/spans/partition-00000");
     std::fs::create_dir_all(&partition)?;
     std::fs::write(partition.join("segment"), vec![1; 64 << 20])?;

@@ -215,7 +215,8 @@ block! {
         /// How long dropped traces can be found by ID, and brought back by a late span.
         #[effect(own())]
         recent: Duration = mins(5);
-        /// Maximum size of recent spans on disk. 0 means no limit but the disk.
+        /// Maximum size of recent spans on disk. 0 means no limit but the disk, or an eighth of a volume that they share with a
+        /// bucket that has a limit by size.
         #[effect(own())]
         recent_bytes: Size;
         /// How often policies that were set through the API are read from object storage.

@@ -48,7 +48,7 @@ block! {
         /// Maximum record size, at most 32MiB or half of `segment_size`, whichever is more. Larger records are rejected.
         max_record_size: Size = Size(32 * MIB);
         /// Writes are rejected with a retryable error while the disk has less free space than this. On a volume below 16GiB,
-        /// the default is 1/64 of the volume.
+        /// the default is 1/64 of the volume, unless `segment_size` is set.
         min_free_bytes: Size = Size(256 * MIB);
     }
 }
