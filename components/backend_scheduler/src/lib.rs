@@ -56,7 +56,7 @@ pub use removal::BlockRemover;
 pub use running::{RunningScheduler, SchedulerContext};
 pub use scheduler::Scheduler;
 pub use size_retention::{SizePlan, SizeRetention, SizeUsage, SizedBlock, TenantSizePlan};
-pub use space::{Volume, limited_volume_bytes, output_bytes, volume_bytes};
+pub use space::{Volume, fit_logs_to_volume, output_bytes};
 pub use status::{
     Backlog, JobState, JobSummary, RedactionSummary, RedactionWait, Role, SchedulerStatus,
 };

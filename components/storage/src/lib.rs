@@ -28,7 +28,7 @@ pub use document::{
 pub use error::Error;
 pub use info::{ObjectInfo, Objects};
 pub use poller::{CommitSource, Duties, PollReport, Poller, Sharing};
-pub use read_only::forbid_writes;
+pub use read_only::{forbid_writes, warn_if_read_only_bucket_is_missing};
 pub use remote::Patience;
 pub use remote::last_retry::last_retry_cause;
 pub use storage::Storage;

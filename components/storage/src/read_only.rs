@@ -14,6 +14,18 @@ pub fn forbid_writes() {
     IS_READ_ONLY.store(true, SeqCst);
 }
 
+/// A read-only server does not create its local bucket, and would take a wrong path for an empty one. Blocks.
+pub fn warn_if_read_only_bucket_is_missing(config: &vivace_config::Config) {
+    let trace = &config.storage.trace;
+    let is_local = trace.backend == vivace_config::blocks::object_stores::StoreKind::Local;
+    if config.read_only && is_local && !std::path::Path::new(&trace.local.path).is_dir() {
+        tracing::warn!(
+            msg = "storage.trace.local.path is not a directory, so queries find no traces; a relative path starts at this process's working directory",
+            path = trace.local.path
+        );
+    }
+}
+
 impl Storage {
     /// Returns the backend for a request that changes the object or folder `key`. Every such request gets its backend here.
     pub(crate) fn writable(&self, operation: &'static str, key: &str) -> Result<&Backend, Error> {

@@ -4,7 +4,6 @@ use std::fmt::Display;
 use std::io::Write as _;
 use std::process::ExitCode;
 use std::sync::Arc;
-use vivace_backend_scheduler::{limited_volume_bytes, volume_bytes};
 
 use vivace_cli::doctor::UnflushedBlocks;
 use vivace_config::blocks::process::DiskDriver;
@@ -154,14 +153,7 @@ fn run(invocation: &Invocation) -> ExitCode {
     for blocks in UnflushedBlocks::find(&loaded.config) {
         tracing::warn!(msg = blocks.to_string(), fix = UnflushedBlocks::REMEDY);
     }
-    let storage = &loaded.config.storage.trace;
-    let is_local = storage.backend == vivace_config::blocks::object_stores::StoreKind::Local;
-    if loaded.config.read_only && is_local && !std::path::Path::new(&storage.local.path).is_dir() {
-        tracing::warn!(
-            msg = "storage.trace.local.path is not a directory, so queries find no traces; a relative path starts at this process's working directory",
-            path = storage.local.path
-        );
-    }
+    vivace_storage::warn_if_read_only_bucket_is_missing(&loaded.config);
     let given = Given {
         expand_env: invocation.expand_env,
         has_retention: loaded.has_retention,
@@ -296,13 +288,7 @@ pub fn load_config(invocation: &Invocation) -> Result<Loaded, LoadError> {
         Ok(mut entries) => entries.next().is_some(),
         Err(error) => error.kind() != std::io::ErrorKind::NotFound,
     })?;
-    if loaded.config.target == "all" {
-        loaded.fit_log_to_volume(volume_bytes(&loaded.config.ingest_log_path()).unwrap_or(0));
-        let sampler_path = loaded.config.adaptive_traces_path();
-        if let Some(bytes) = limited_volume_bytes(&loaded.config, &sampler_path) {
-            loaded.limit_recent_spans(bytes);
-        }
-    }
+    vivace_backend_scheduler::fit_logs_to_volume(&mut loaded);
     Ok(loaded)
 }
 

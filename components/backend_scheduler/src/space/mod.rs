@@ -13,7 +13,7 @@ use prometheus::{IntGauge, IntGaugeVec};
 use vivace_shards::metrics::{gauge, gauge_vec};
 use vivace_shards::time::{Instant, sleep};
 
-pub use self::volume::{Volume, limited_volume_bytes, output_bytes, volume_bytes};
+pub use self::volume::{Volume, fit_logs_to_volume, output_bytes};
 use crate::inner::{Inner, now};
 use crate::jobs::{Jobs, Stage};
 use crate::limits::RETENTION_WHEN_FULL;

@@ -12,8 +12,8 @@ use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-use vivace_config::Config;
 use vivace_config::blocks::object_stores::StoreKind;
+use vivace_config::{Config, Loaded};
 use vivace_shards::side;
 use vivace_storage::Storage;
 
@@ -37,13 +37,22 @@ pub fn output_bytes(input_bytes: u64) -> u64 {
     input_bytes.saturating_mul(2)
 }
 
-/// The size of the volume on which a directory is, or will be created. Blocks.
-pub fn volume_bytes(directory: &str) -> io::Result<u64> {
-    Ok(FileSystem::of(directory)?.total_bytes)
+/// Lowers the default sizes of a single process's logs to fit their volume. Blocks.
+pub fn fit_logs_to_volume(loaded: &mut Loaded) {
+    if loaded.config.target != "all" {
+        return;
+    }
+    if let Ok(volume) = FileSystem::of(&loaded.config.ingest_log_path()) {
+        loaded.fit_log_to_volume(volume.total_bytes);
+    }
+    let sampler_path = loaded.config.adaptive_traces_path();
+    if let Some(bytes) = limited_volume_bytes(&loaded.config, &sampler_path) {
+        loaded.limit_recent_spans(bytes);
+    }
 }
 
 /// The size of a local bucket's volume, if the bucket has a limit by size and shares the volume with a directory. Blocks.
-pub fn limited_volume_bytes(config: &Config, directory: &str) -> Option<u64> {
+fn limited_volume_bytes(config: &Config, directory: &str) -> Option<u64> {
     let trace = &config.storage.trace;
     if trace.backend != StoreKind::Local || !has_size_limit(config) {
         return None;

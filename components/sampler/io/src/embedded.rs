@@ -37,6 +37,8 @@ impl EmbeddedLogs {
         );
         // A full disk drains: this log stops while the ingest log and its blocks still have room for what it holds.
         // The ingest log has two segments for each partition already, and reuses them.
+        // On a short disk, a section is cut at one segment.
+        let block_bytes = block_bytes.min(ingest.segment_bytes * u64::from(partitions));
         let reserve = ingest.segment_bytes + block_bytes;
         let adaptive = log::Config {
             path: root.join("spans"),

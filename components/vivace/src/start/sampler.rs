@@ -151,8 +151,7 @@ pub async fn start(
     resources.store = settings::live_store(&shard.config, memory);
     // The builder cuts larger sections down where the disk is short.
     let owners = u64::from(partitions).min(shard_count() as u64);
-    let segment_bytes = shard.config.ingest_log.embedded.segment_size.0;
-    let block_bytes = memory.section.min(SMALL_SECTION_BYTES).min(segment_bytes) * owners;
+    let block_bytes = memory.section.min(SMALL_SECTION_BYTES) * owners;
     let samplers = ShardSamplers::embedded(resources, partitions, block_bytes).await?;
     Ok(running(shard, samplers))
 }
