@@ -26,6 +26,20 @@ pub const ORPHAN_CONSUMERS: &str = "kind = consumer && !(nestedSetParent < 0) &&
 
 const QUEUE_TIME: Intrinsic = Intrinsic::QueueTime;
 
+/// The comparisons that select the receiving span of a message.
+const CONSUMERS: [(Intrinsic, Kind); 2] = [
+    (Intrinsic::Kind, Kind::Consumer),
+    (Intrinsic::ParentKind, Kind::Producer),
+];
+
+/// The comparisons that select consumers, producers, or their children.
+const MESSAGING: [(Intrinsic, Kind); 4] = [
+    CONSUMERS[0],
+    CONSUMERS[1],
+    (Intrinsic::Kind, Kind::Producer),
+    (Intrinsic::ParentKind, Kind::Consumer),
+];
+
 impl QueryPlan {
     /// Returns the condition for the orphan consumers whose parents could change the result of the plan's question. None: it is no
     /// search or metrics query about queues.
@@ -46,9 +60,13 @@ impl QueryPlan {
         // For each pipeline about queues, the terms that a consumer must pass to matter. None: every consumer may.
         let mut by_pipeline = Vec::new();
         let mut add = |pipeline: &Pipeline, plan: &Plan, reads_queue_time: bool| {
-            if reads_queue_time || (plan.needs_whole_traces() && requires_messaging(pipeline)) {
+            let is_messaging = requires_messaging(pipeline);
+            if reads_queue_time || (plan.needs_whole_traces() && is_messaging) {
                 by_pipeline.push(match pipeline.elements.first() {
-                    Some(Element::Spanset(SpansetExpr::Filter(first))) if plan.is_simple() => {
+                    // The terms on a producer, or on a consumer's child, say nothing about the orphan above it.
+                    Some(Element::Spanset(SpansetExpr::Filter(first)))
+                        if plan.is_simple() && (!is_messaging || requires(first, &CONSUMERS)) =>
+                    {
                         own_terms(first)
                     }
                     _ => None,
@@ -84,7 +102,7 @@ impl QueryPlan {
 fn requires_messaging(pipeline: &Pipeline) -> bool {
     fn in_spanset(expr: &SpansetExpr) -> bool {
         match expr {
-            SpansetExpr::Filter(filter) => requires_messaging_kind(filter),
+            SpansetExpr::Filter(filter) => requires(filter, &MESSAGING),
             SpansetExpr::Binary { left, right, .. } => in_spanset(left) || in_spanset(right),
             SpansetExpr::Pipeline(pipeline) => requires_messaging(pipeline),
         }
@@ -93,21 +111,19 @@ fn requires_messaging(pipeline: &Pipeline) -> bool {
     elements.any(|element| matches!(element, Element::Spanset(expr) if in_spanset(expr)))
 }
 
-fn requires_messaging_kind(filter: &Expr) -> bool {
+/// Whether a filter passes only spans for which one of some fields has its kind.
+fn requires(filter: &Expr, kinds: &[(Intrinsic, Kind)]) -> bool {
     let Expr::Binary { op, left, right } = filter else {
         return false;
     };
     match (op, &**left, &**right) {
-        (BinaryOp::And, ..) => requires_messaging_kind(left) || requires_messaging_kind(right),
-        (BinaryOp::Or, ..) => requires_messaging_kind(left) && requires_messaging_kind(right),
+        (BinaryOp::And, ..) => requires(left, kinds) || requires(right, kinds),
+        (BinaryOp::Or, ..) => requires(left, kinds) && requires(right, kinds),
         (BinaryOp::Compare(Compare::Equal), Expr::Field(field), Expr::Static(value))
         | (BinaryOp::Compare(Compare::Equal), Expr::Static(value), Expr::Field(field)) => {
             matches!(
                 (field, value),
-                (
-                    Field::Intrinsic(Intrinsic::Kind | Intrinsic::ParentKind),
-                    Static::Kind(Kind::Consumer | Kind::Producer)
-                )
+                (Field::Intrinsic(field), Static::Kind(kind)) if kinds.contains(&(*field, *kind))
             )
         }
         _ => false,
@@ -215,6 +231,12 @@ mod tests {
             ("{ name = `a` } | by(span:queueTime)", None),
             ("{ parent:kind = producer } | rate()", None),
             ("{ kind = producer } !> { name = `a` }", None),
+            ("{ kind = producer && rootName = `a` }", None),
+            ("{ name = `a` && parent:kind = consumer } | rate()", None),
+            (
+                "{ name = `a` && parent:kind = producer } | rate()",
+                Some("name = `a`"),
+            ),
             (
                 "{} >> { kind = producer || consumer = kind } | rate()",
                 None,

@@ -9,6 +9,9 @@
 //! 3. The view gets all blocks that overlap the times at which their spans were found. The blocks with those spans would not do:
 //!    exemplars have the smallest IDs, and other partitions, or blocks that are cut by ID, have the parents of the other orphans.
 //!
+//! Later rounds sample the services that have a backlog, without the traces that were looked up in vain. If such a service still has
+//! more orphans than the last sample, the result is partial: lost and hidden parents cannot be told from earlier ones.
+//!
 //! The query then runs on the wider view. It counts only the spans of its range, so no job, cache or message differs.
 //!
 //! HIDDEN: both queries run as the caller, and the limits that apply to a restricted reader count only what these have found. So a
@@ -16,6 +19,7 @@
 
 use std::cell::RefCell;
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -108,6 +112,8 @@ struct SampledOrphans {
     service: String,
     /// All of its orphans start within these Unix nanoseconds.
     starts: RangeInclusive<u64>,
+    /// The number of its orphans, sampled or not.
+    count: usize,
     /// Empty if the orphans of other services have filled the sample.
     traces: Vec<TraceId>,
 }
@@ -134,8 +140,37 @@ impl SampledOrphans {
         Some(Self {
             service,
             starts: first_end.saturating_sub(step) + 1..=last_end,
+            count: series.samples.iter().map(|one| one.value as usize).sum(),
             traces: traces.collect(),
         })
+    }
+}
+
+/// What the lookups of all rounds so far have shown.
+#[derive(Default)]
+struct Lookups {
+    /// The conditions of the services for which an earlier part was found.
+    services_with_backlog: BTreeSet<String>,
+    /// The traces of these services for which none was found.
+    traces_not_found: BTreeSet<TraceId>,
+}
+
+impl Lookups {
+    fn add(&mut self, sample: &[SampledOrphans], parts: &[EarlierPart]) {
+        let was_found = |trace: &TraceId| parts.iter().any(|part| part.trace == *trace);
+        for orphans in sample {
+            if orphans.traces.iter().any(was_found) {
+                self.services_with_backlog.insert(orphans.service.clone());
+            }
+            if self.has_backlog(orphans) {
+                let not_found = orphans.traces.iter().filter(|trace| !was_found(trace));
+                self.traces_not_found.extend(not_found);
+            }
+        }
+    }
+
+    fn has_backlog(&self, orphans: &SampledOrphans) -> bool {
+        self.services_with_backlog.contains(&orphans.service)
     }
 }
 
@@ -236,8 +271,13 @@ impl ParentSearch {
         }
         count("earlier_parents");
         let mut earlier = self.earlier_blocks(query).await?;
+        let mut lookups = Lookups::default();
         for round in 0..=MAX_ROUNDS {
             let parts = self.earlier_parts(&view, &earlier.left, &sample).await?;
+            lookups.add(&sample, &parts);
+            let may_hide_backlog = |orphans: &SampledOrphans| {
+                lookups.has_backlog(orphans) && orphans.count > orphans.traces.len()
+            };
             let (added, has_all) = match round {
                 MAX_ROUNDS => (Vec::new(), parts.is_empty()),
                 _ => earlier.take_near(&parts).await,
@@ -249,14 +289,21 @@ impl ParentSearch {
                      {MAX_ADDED_TIMES} points in time cover; start the range earlier, or filter for fewer consumers"
                 );
                 view.coverage.lacks_one(Gap::EarlierParents, &cause)?;
+            } else if round == MAX_ROUNDS && sample.iter().any(may_hide_backlog) {
+                let cause = "a service with a backlog has too many consumers whose producers were not found, so some waits \
+                             may be missing; start the range earlier, or filter for fewer consumers";
+                view.coverage.lacks_one(Gap::EarlierParents, cause)?;
             }
-            if !has_all || round == MAX_ROUNDS || earlier.left.blocks.is_empty() {
+            // Whether blocks are left can depend on hidden spans.
+            let has_every_block =
+                earlier.left.blocks.is_empty() && !self.caller.policy.is_restricted();
+            if !has_all || round == MAX_ROUNDS || has_every_block {
                 break;
             }
             // The orphans of a service whose parents never arrive must not fill the next sample too.
-            let was_found = |trace: &TraceId| parts.iter().any(|part| part.trace == *trace);
-            sample.retain(|one| one.traces.is_empty() || one.traces.iter().any(was_found));
-            sample = self.sample_again(&view, &sample).await?;
+            sample.retain(|orphans| orphans.traces.is_empty() || lookups.has_backlog(orphans));
+            sample.cold_sort_by_key(|orphans| !lookups.has_backlog(orphans));
+            sample = (self.sample_again(&view, &sample, &lookups.traces_not_found)).await?;
             if sample.is_empty() {
                 break;
             }
@@ -270,6 +317,7 @@ impl ParentSearch {
         &self,
         view: &Rc<QueryView>,
         services: &[SampledOrphans],
+        skipped_traces: &BTreeSet<TraceId>,
     ) -> Result<Vec<SampledOrphans>, TraceSourceError> {
         let services = &services[..services.len().min(MAX_SERVICES)];
         let first = services.iter().map(|one| *one.starts.start()).min();
@@ -278,7 +326,8 @@ impl ParentSearch {
             return Ok(Vec::new());
         };
         let any_service = Vec::from_iter(services.iter().map(|one| &*one.service)).join(" || ");
-        let condition = format!("{} && ({any_service})", self.orphans);
+        let mut condition = format!("{} && ({any_service})", self.orphans);
+        condition.extend((skipped_traces.iter()).map(|id| format!(" && trace:id != `{id}`")));
         self.sample(view, &(first..=last), &condition).await
     }
 

@@ -242,6 +242,29 @@ fn orphans_whose_parents_never_arrive_hide_no_backlog_of_another_service() {
 }
 
 #[test]
+fn a_backlog_with_lost_producers_is_exact_or_partial() {
+    simulate(1, || async {
+        let start = range_start();
+        // The consumers whose producers are lost have the smaller IDs, and fill the samples of the range's second half.
+        for (lost, expected) in [(75, complete(20)), (900, (10, MISSING.to_owned()))] {
+            let (producers, mut consumers) = backlog(start, 20, |number| 600 + number / 10 * 3000);
+            let second_half = |trace| start + RANGE / 2 + trace * (RANGE / 2) / (lost + 1);
+            consumers.extend((1..=lost).map(|id| message(id, "mail", second_half(id), 0).1));
+            let mut store = Store::default();
+            for spans in [&producers[..10], &producers[10..], &consumers] {
+                store.add("all", BLOCK, spans, None).await;
+            }
+            add_unrelated_block(&mut store, start - 9000).await;
+            let server = Server::start(store, 64 << 20, None).await?;
+            for caller in [everyone(), shop_and_mail()] {
+                assert_eq!(waited(&server, &caller, start).await, expected, "{lost}");
+            }
+        }
+        Ok(())
+    });
+}
+
+#[test]
 fn parents_in_too_many_blocks_make_the_result_partial() {
     simulate(1, || async {
         let start = range_start();

@@ -404,15 +404,7 @@ impl Chunk for GroupChunk<'_> {
         keep: Option<&Bitmap>,
         spans: &Bitmap,
     ) -> Result<(), LoadError> {
-        let mut own = Vec::new();
-        for column in columns {
-            let is_loaded = self.columns.contains_key(column) && !self.picked.contains_key(column);
-            match column.in_parent() {
-                Some(_) if is_loaded => {}
-                Some(source) => Box::pin(self.load_of_parents(column, source, Some(spans))).await?,
-                None => own.push(column.clone()),
-            }
-        }
+        let own = self.load_selected_of_parents(columns, spans).await?;
         let others = self.select_packed(&own, spans)?;
         self.load(&others, keep).await
     }

@@ -37,6 +37,24 @@ impl GroupChunk<'_> {
         Ok(())
     }
 
+    /// Loads the columns of the parent scope among `columns` for some spans. Returns the other columns.
+    pub(super) async fn load_selected_of_parents(
+        &mut self,
+        columns: &[Column],
+        spans: &Bitmap,
+    ) -> Result<Vec<Column>, LoadError> {
+        let mut own = Vec::new();
+        for column in columns {
+            let is_loaded = self.columns.contains_key(column) && !self.picked.contains_key(column);
+            match column.in_parent() {
+                Some(_) if is_loaded => {}
+                Some(source) => Box::pin(self.load_of_parents(column, source, Some(spans))).await?,
+                None => own.push(column.clone()),
+            }
+        }
+        Ok(own)
+    }
+
     /// For a few traces.
     pub(super) async fn pick_of_parents(
         &mut self,
