@@ -21,8 +21,8 @@ impl HiddenSet {
     }
 }
 
-/// A bijection in which every bit of the ID affects every bit of the result.
-fn scramble(id: &TraceId) -> u128 {
+/// A bijection in which every bit of the ID affects every bit of the result. The digest of a set is the wrapping sum of these.
+pub fn trace_digest(id: &TraceId) -> u128 {
     const ODD: u128 = 0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835;
     (0..4).fold(u128::from_be_bytes(id.0), |value, _| {
         (value ^ (value >> 64)).wrapping_mul(ODD).wrapping_add(ODD)
@@ -30,7 +30,7 @@ fn scramble(id: &TraceId) -> u128 {
 }
 
 pub(super) fn digest_of(traces: &TraceSet) -> u128 {
-    traces.iter().map(scramble).fold(0, u128::wrapping_add)
+    traces.iter().map(trace_digest).fold(0, u128::wrapping_add)
 }
 
 impl From<TraceSet> for HiddenSet {

@@ -16,7 +16,7 @@ pub mod wire;
 
 pub use caller::{Caller, Policy, RedactionMode, Restriction, Unmasked};
 pub use gaps::{Gap, Gaps};
-pub use hidden::HiddenSet;
+pub use hidden::{HiddenSet, trace_digest};
 pub use job::{ExcludedTraces, QueryJob, TraceSet};
 pub use lookup::{ALL_RECORDS, BlockLookup, FromBlocks, Gathered, RecordPosition, TracePage};
 pub use mask::Mask;

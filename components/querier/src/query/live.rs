@@ -58,12 +58,19 @@ impl Querier {
                 _ => None,
             };
             let plan = self.plan(job)?;
-            let mut answer = match traces {
-                Some(traces) => {
+            let by_windows = match traces {
+                Some(LiveTraces::EndingIn(offsets)) if *offsets == (0..u64::MAX) => {
+                    Box::pin(self.count_by_windows(job, &plan, runs)).await?
+                }
+                _ => None,
+            };
+            let mut answer = match (by_windows, traces) {
+                (Some(answer), _) => answer,
+                (None, Some(traces)) => {
                     let source = SpanSource::LiveTraces { runs, traces };
                     RunningJob::new(self, job, &plan, source).evaluate().await?
                 }
-                None => self.evaluate_runs(job, &plan, runs).await?,
+                (None, None) => self.evaluate_runs(job, &plan, runs).await?,
             };
             if let (JobOutput::Metrics(found), Some(metrics)) =
                 (&mut answer.partial.found, plan.metrics())

@@ -3,15 +3,56 @@
 
 use std::sync::Arc;
 
+use vivace_engine::Part;
 use vivace_messages::LiveRun;
 use vivace_protocol::internal::{Cost, JobOutput, Partial, QueryJob, Source};
-use vivace_query_metrics::{MetricsPlan, Sampling};
+use vivace_query_metrics::{MetricsPlan, Partials, Sampling};
 use vivace_shards::breathe;
 
 use super::plan::QueryPlan;
 use super::span_source::{RunningJob, SpanSource, StoredChunks};
 use crate::runs::span_starts;
 use crate::{CachedResult, Error, FoundMemory, JobAnswer, Querier, ResultKey};
+
+/// The results of several groups or windows together.
+pub(super) struct Total {
+    partials: Partials,
+    split_parts: Vec<Part>,
+    cost: Cost,
+    memory: FoundMemory,
+}
+
+impl Total {
+    pub fn new(metrics: &MetricsPlan) -> Self {
+        Self {
+            partials: metrics.no_partials(),
+            split_parts: Vec::new(),
+            cost: Cost::default(),
+            memory: FoundMemory::default(),
+        }
+    }
+
+    pub async fn add(&mut self, answer: JobAnswer) -> Result<(), Error> {
+        if let JobOutput::Metrics(found) = answer.partial.found {
+            self.partials.merge_pausing(found, breathe).await;
+        }
+        self.split_parts.extend(answer.partial.split_parts);
+        self.cost.add(answer.partial.cost);
+        (self.memory).is_now(self.partials.memory_bytes() + size_of_val(&self.split_parts[..]))
+    }
+
+    pub fn answer(self) -> JobAnswer {
+        let partial = Partial {
+            found: JobOutput::Metrics(self.partials),
+            split_parts: self.split_parts,
+            cost: self.cost,
+        };
+        JobAnswer {
+            partial,
+            memory: self.memory,
+        }
+    }
+}
 
 impl Querier {
     /// Evaluates each batch of some runs on its own.
@@ -49,15 +90,14 @@ impl Querier {
         metrics: &MetricsPlan,
         runs: &[LiveRun],
     ) -> Result<JobAnswer, Error> {
-        let (mut total, mut memory) = (metrics.no_partials(), FoundMemory::default());
-        let (mut split_parts, mut cost) = (Vec::new(), Cost::default());
+        let mut total = Total::new(metrics);
         let mut groups = runs.chunk_by(are_grouped).peekable();
         while let Some(group) = groups.next() {
             // The last group of a partition is still growing.
             let is_complete =
                 (groups.peek()).is_some_and(|next| next[0].run.partition == group[0].run.partition);
             let key = match is_complete {
-                true => self.group_key(job, group).await?,
+                true => self.runs_key(job, group, &[]).await?,
                 false => None,
             };
             let own = match key.and_then(|key| self.cached_result(&key)) {
@@ -70,29 +110,21 @@ impl Querier {
                     own
                 }
             };
-            if let JobOutput::Metrics(found) = own.partial.found {
-                total.merge_pausing(found, breathe).await;
-            }
-            split_parts.extend(own.partial.split_parts);
-            cost.add(own.partial.cost);
-            memory.is_now(total.memory_bytes() + size_of_val(&split_parts[..]))?;
+            total.add(own).await?;
         }
-        let partial = Partial {
-            found: JobOutput::Metrics(total),
-            split_parts,
-            cost,
-        };
-        Ok(JobAnswer { partial, memory })
+        Ok(total.answer())
     }
 
-    /// ONCE: a commit can fall inside a run, so the key has the positions of the query's records too.
-    async fn group_key(
+    /// The key of a result of some runs that also depends on `rest`. ONCE: a commit can fall inside a run, so the key has the positions
+    /// of the query's records too.
+    pub(super) async fn runs_key(
         &self,
         job: &Arc<QueryJob>,
-        group: &[LiveRun],
+        runs: &[LiveRun],
+        rest: &[u8],
     ) -> Result<Option<ResultKey>, Error> {
-        let (mut first, mut last, mut records) = (u64::MAX, 0, Vec::new());
-        for live in group {
+        let (mut first, mut last, mut records) = (u64::MAX, 0, rest.to_vec());
+        for live in runs {
             let starts = span_starts(live).await?;
             (first, last) = (first.min(*starts.start()), last.max(*starts.end()));
             let own = [
@@ -106,7 +138,7 @@ impl Querier {
     }
 
     /// A result that a limit has cut is not kept.
-    async fn keep_copy(&self, key: ResultKey, partial: &Partial, metrics: &MetricsPlan) {
+    pub(super) async fn keep_copy(&self, key: ResultKey, partial: &Partial, metrics: &MetricsPlan) {
         let bytes = partial.memory_bytes() as u64;
         if let JobOutput::Metrics(found) = &partial.found
             && !found.series().1
@@ -122,12 +154,15 @@ impl Querier {
     }
 }
 
-fn are_grouped(one: &LiveRun, next: &LiveRun) -> bool {
+pub(super) fn are_grouped(one: &LiveRun, next: &LiveRun) -> bool {
     (one.run.partition, one.run.group) == (next.run.partition, next.run.group)
 }
 
 /// Returns a cached result with the intervals of a plan whose range may have moved.
-async fn copy_of(cached: &CachedResult, metrics: &MetricsPlan) -> Result<JobAnswer, Error> {
+pub(super) async fn copy_of(
+    cached: &CachedResult,
+    metrics: &MetricsPlan,
+) -> Result<JobAnswer, Error> {
     let JobOutput::Metrics(found) = &cached.partial.found else {
         let why = "the cached result of a metrics query has another type".into();
         return Err(Error::Internal { why });

@@ -6,6 +6,7 @@ mod derived;
 mod evaluation;
 mod live;
 mod live_results;
+mod live_trace_results;
 mod masked;
 mod metrics;
 mod orphans;

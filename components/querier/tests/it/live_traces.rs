@@ -149,29 +149,33 @@ fn a_needle_that_is_common_at_times_finds_each_trace_once() {
     });
 }
 
+fn metrics_job(query: &str, start: u64) -> QueryJob {
+    QueryJob {
+        caller: Caller::unrestricted(TENANT),
+        question: Question::Metrics(MetricsQuestion {
+            query: query.into(),
+            request: MetricsRequest {
+                start,
+                end: start + 10_000,
+                step: 100,
+                is_instant: false,
+                exemplars: 0,
+                max_series: 0,
+            },
+            allow_unsafe_hints: false,
+        }),
+        dedicated: Arc::default(),
+        excluded: Default::default(),
+    }
+}
+
 #[test]
 fn a_refreshed_metrics_query_reads_only_the_groups_that_have_changed() {
     simulate(|| async {
         let (live, reads) = logged_runs(|_| "page", usize::MAX)?;
         let querier = Querier::new(Rc::new(Bucket::read()?), QuerierCaches::new(64 << 20));
         let count = async |start: u64, runs: &[LiveRun]| {
-            let job = Arc::new(QueryJob {
-                caller: Caller::unrestricted(TENANT),
-                question: Question::Metrics(MetricsQuestion {
-                    query: "{} | count_over_time()".into(),
-                    request: MetricsRequest {
-                        start,
-                        end: start + 10_000,
-                        step: 100,
-                        is_instant: false,
-                        exemplars: 0,
-                        max_series: 0,
-                    },
-                    allow_unsafe_hints: false,
-                }),
-                dedicated: Arc::default(),
-                excluded: Default::default(),
-            });
+            let job = Arc::new(metrics_job("{} | count_over_time()", start));
             let answer = querier.run_live(&job, runs, None).await.unwrap();
             let JobOutput::Metrics(found) = answer.partial.found else {
                 panic!("no series");
@@ -194,6 +198,83 @@ fn a_refreshed_metrics_query_reads_only_the_groups_that_have_changed() {
         assert_eq!(count(300, &live[3..298]).await, (1180.0, 7 + 8));
         // The range has left all spans behind.
         assert_eq!(count(1100, &live[3..298]).await.0, 0.0);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_refreshed_query_over_whole_traces_joins_only_the_windows_that_have_changed() {
+    simulate(|| async {
+        let (mut live, reads) = logged_runs(|trace| ["page", "health"][trace as usize % 2], 9)?;
+        // The children of four traces are late.
+        let late = live.remove(101);
+        live.insert(297, late.clone());
+        live[297].run = Run::new(
+            0,
+            29,
+            late.run.records.to_vec(),
+            Vec::new(),
+            &SummaryShare::new(u64::MAX),
+        );
+        for run in &live {
+            runs::summarize(run.clone()).await;
+        }
+        let [cached, plain] = [64 << 20, 0]
+            .map(|bytes| Querier::new(Rc::new(Bucket::read().unwrap()), QuerierCaches::new(bytes)));
+        let all = LiveTraces::EndingIn(0..u64::MAX);
+        for query in [
+            "{ parent:name = `page` } | count_over_time() by (rootName)",
+            "{ name = `health` } > {} | rate() by (name, span:childCount)",
+            "({ rootName = `page` } | rate()) / ({ span:selfTime > 0s } | rate())",
+        ] {
+            let answer =
+                async |querier: &Querier, start: u64, runs: &[LiveRun], excluded: &[u128]| {
+                    let mut job = metrics_job(query, start);
+                    job.excluded = excluded
+                        .iter()
+                        .map(|id| TraceId(id.to_be_bytes()))
+                        .collect();
+                    let job = Arc::new(job);
+                    reads.set(0);
+                    let partial = querier
+                        .run_live(&job, runs, Some(&all))
+                        .await
+                        .unwrap()
+                        .partial;
+                    let JobOutput::Metrics(found) = partial.found else {
+                        panic!("no series");
+                    };
+                    let series = querier
+                        .plan(&job)
+                        .unwrap()
+                        .metrics()
+                        .unwrap()
+                        .finish(&found)
+                        .series;
+                    let mut parts =
+                        Vec::from_iter(partial.split_parts.iter().map(|part| part.trace));
+                    parts.sort_unstable();
+                    ((format!("{series:?}"), parts), reads.get())
+                };
+            // The first visit; a refresh; the late spans; a commit inside a trace; split traces; an empty range.
+            for (start, runs, excluded, max_reads) in [
+                (100, 0..294, &[][..], 2 * 294 + 4),
+                (200, 0..294, &[], 2 * 5 + 4),
+                (300, 0..299, &[], 2 * 20 + 4),
+                (400, 3..299, &[], 2 * 18 + 4),
+                (500, 3..299, &[301, 302], 3 * 21 + 4),
+                (1100, 3..299, &[], 3 * 296),
+            ] {
+                let (found, reads) = answer(&cached, start, &live[runs.clone()], excluded).await;
+                let (expected, _) = answer(&plain, start, &live[runs], excluded).await;
+                assert_eq!(found, expected, "{query} from {start}");
+                assert!(
+                    start > 1000 || found.0.contains("value"),
+                    "{query}: {found:?}"
+                );
+                assert!(reads <= max_reads, "{query} from {start}: {reads} reads");
+            }
+        }
         Ok(())
     });
 }

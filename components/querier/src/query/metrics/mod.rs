@@ -1,5 +1,7 @@
 //! Metrics queries.
 
+mod by_window;
+
 use std::ops::ControlFlow;
 
 use async_trait::async_trait;
@@ -12,6 +14,7 @@ use vivace_protocol::internal::{Cost, ExcludedTraces, JobOutput, MetricsQuestion
 use vivace_query_metrics::{CompareError, MetricsLeaf, MetricsPlan, Partials, Sampler, Sampling};
 use vivace_traceql::{Field, Intrinsic, parse};
 
+pub(super) use self::by_window::{CountingByWindow, WindowOfTrace};
 use super::masked::{InPlace, Shortcut};
 use super::walk::{VisitError, Visitor};
 use crate::Error;
@@ -95,6 +98,72 @@ impl CountPlan {
     /// Whether a trace whose parts have met these filters can have a span that counts.
     pub fn may_match(&self, met: MatchedFilters) -> bool {
         self.plans.iter().any(|plan| plan.may_match(met))
+    }
+
+    pub fn has_comparison(&self) -> bool {
+        self.compared.iter().any(Option::is_some)
+    }
+
+    async fn load_shared(&self, chunk: &mut dyn Chunk) -> Result<(), VisitError> {
+        // A regrouped chunk has no columns of nested sets, and loads each column for all its traces anyway.
+        if !self.shared.is_empty() && chunk.nested_sets().is_none() {
+            chunk
+                .load(&self.shared, None)
+                .await
+                .map_err(VisitError::load)?;
+        }
+        Ok(())
+    }
+
+    /// Returns those of some spans (None: all) that a leaf counts, and the parts of excluded traces that it has matched.
+    async fn matches(
+        &self,
+        leaf: usize,
+        chunk: &mut dyn Chunk,
+        among: Option<&Bitmap>,
+        excluded: Option<&ExcludedTraces>,
+    ) -> Result<(Selection, Vec<Part>), VisitError> {
+        let is_split = |id: TraceId| excluded.is_some_and(|excluded| excluded.contains(&id));
+        let scope = Scope {
+            window: None,
+            enough: None,
+            among,
+            is_split: match excluded {
+                Some(_) => Some(&is_split),
+                None => None,
+            },
+        };
+        let mut matches = find(&self.plans[leaf], chunk, &scope, vivace_shards::breathe).await?;
+        if self.plans.len() > 1 {
+            // What each plan has met is not kept apart.
+            let parts = matches.split_parts.iter_mut();
+            parts.for_each(|part| part.met = MatchedFilters::ANY);
+        }
+        Ok((matches.selection, matches.split_parts))
+    }
+
+    /// Loads what a leaf without `compare` reads of its matches.
+    async fn load_counted(
+        &self,
+        number: usize,
+        chunk: &mut dyn Chunk,
+        selection: &Selection,
+    ) -> Result<(), VisitError> {
+        let (leaf, load) = (&self.metrics.leaves()[number], VisitError::load);
+        let columns = columns_with_labels(leaf);
+        if self.metrics.leaves().len() == 1 {
+            let mut keep = Keep::all();
+            keep.set(chunk, &selection.spans);
+            let loaded = chunk.load_selected(&columns, keep.traces(), &selection.spans);
+            loaded.await.map_err(load)?;
+        } else {
+            chunk.load(&columns, None).await.map_err(load)?;
+        }
+        load_members(chunk, &columns).await.map_err(load)?;
+        if leaf.needs_trace_ids() {
+            chunk.load_trace_ids().await.map_err(load)?;
+        }
+        Ok(())
     }
 }
 
@@ -213,44 +282,41 @@ impl Counting<'_> {
         chunk: &mut dyn Chunk,
         among: Option<&Bitmap>,
     ) -> Result<ControlFlow<()>, VisitError> {
-        self.is_blank =
-            self.is_blank && self.is_live && !self.has_span_in_range(chunk, among).await?;
-        let CountPlan { plans, shared, .. } = self.plan;
-        // A regrouped chunk has no columns of nested sets, and loads each column for all its traces anyway.
-        if !shared.is_empty() && chunk.nested_sets().is_none() {
-            chunk.load(shared, None).await.map_err(VisitError::load)?;
-        }
-        let excluded = self.excluded;
-        let is_split = |id: TraceId| excluded.is_some_and(|excluded| excluded.contains(&id));
+        self.note_spans(chunk, among).await?;
+        self.plan.load_shared(chunk).await?;
         let mut all_matched = Bitmap::empty(chunk.shape().spans());
-        for (number, plan) in plans.iter().enumerate() {
-            let scope = Scope {
-                window: None,
-                enough: None,
-                among,
-                is_split: match excluded {
-                    Some(_) => Some(&is_split),
-                    None => None,
-                },
-            };
-            let mut matches = find(plan, chunk, &scope, vivace_shards::breathe).await?;
-            if plans.len() > 1 {
-                // What each plan has met is not kept apart.
-                let parts = matches.split_parts.iter_mut();
-                parts.for_each(|part| part.met = MatchedFilters::ANY);
-            }
-            self.parts.append(&mut matches.split_parts);
-            all_matched.or(&matches.selection.spans);
-            if !matches.selection.spans.is_empty() {
-                self.count(number, chunk, &matches.selection).await?;
+        for number in 0..self.plan.plans.len() {
+            let (selection, parts) = self
+                .plan
+                .matches(number, chunk, among, self.excluded)
+                .await?;
+            self.parts.extend(parts);
+            all_matched.or(&selection.spans);
+            if !selection.spans.is_empty() {
+                self.count(number, chunk, &selection).await?;
             }
         }
         if let Some(sampler) = &mut self.sampler {
             sampler.matched_spans(&all_matched, chunk.shape());
         }
-        let bytes = self.partials.memory_bytes() + size_of_val(&self.parts[..]);
-        self.memory.is_now(bytes).map_err(VisitError::Other)?;
+        self.charge_memory()?;
         Ok(ControlFlow::Continue(()))
+    }
+
+    /// It has met some spans (None: all) of a chunk.
+    async fn note_spans(
+        &mut self,
+        chunk: &mut dyn Chunk,
+        among: Option<&Bitmap>,
+    ) -> Result<(), VisitError> {
+        self.is_blank =
+            self.is_blank && self.is_live && !self.has_span_in_range(chunk, among).await?;
+        Ok(())
+    }
+
+    fn charge_memory(&mut self) -> Result<(), VisitError> {
+        let bytes = self.partials.memory_bytes() + size_of_val(&self.parts[..]);
+        self.memory.is_now(bytes).map_err(VisitError::Other)
     }
 
     async fn has_span_in_range(
@@ -286,11 +352,6 @@ impl Counting<'_> {
     ) -> Result<(), VisitError> {
         let (metrics, pause) = (&self.plan.metrics, vivace_shards::breathe);
         let partials = &mut self.partials;
-        let internal = |error: &dyn std::fmt::Display| {
-            VisitError::Other(Error::Internal {
-                why: error.to_string(),
-            })
-        };
         let (leaf, load) = (&metrics.leaves()[number], VisitError::load);
         if let Some(filter) = &self.plan.compared[number] {
             if leaf.needs_trace_ids() {
@@ -315,20 +376,24 @@ impl Counting<'_> {
                 error => internal(&error),
             });
         }
-        let columns = columns_with_labels(leaf);
-        if metrics.leaves().len() == 1 {
-            let mut keep = Keep::all();
-            keep.set(chunk, &selection.spans);
-            let loaded = chunk.load_selected(&columns, keep.traces(), &selection.spans);
-            loaded.await.map_err(load)?;
-        } else {
-            chunk.load(&columns, None).await.map_err(load)?;
-        }
-        load_members(chunk, &columns).await.map_err(load)?;
-        if leaf.needs_trace_ids() {
-            chunk.load_trace_ids().await.map_err(load)?;
-        }
-        let counted = metrics.observe(number, partials, &*chunk, selection, 1.0, pause);
+        self.plan.load_counted(number, chunk, selection).await?;
+        self.observe(number, chunk, selection).await
+    }
+
+    async fn observe(
+        &mut self,
+        number: usize,
+        chunk: &dyn Chunk,
+        selection: &Selection,
+    ) -> Result<(), VisitError> {
+        let (metrics, pause) = (&self.plan.metrics, vivace_shards::breathe);
+        let counted = metrics.observe(number, &mut self.partials, chunk, selection, 1.0, pause);
         counted.await.map_err(|error| internal(&error))
     }
+}
+
+fn internal(error: &dyn std::fmt::Display) -> VisitError {
+    VisitError::Other(Error::Internal {
+        why: error.to_string(),
+    })
 }

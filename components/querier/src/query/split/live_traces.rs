@@ -124,6 +124,8 @@ pub(in crate::query) struct LiveJoin<'j> {
     backoff: NeedleBackoff,
     /// Some traces were selected without reading their records, so the join counts what it inspects.
     has_unfiltered: bool,
+    /// A sweep takes only these traces.
+    is_included: &'j dyn Fn(&TraceId) -> bool,
     visitor: &'j mut dyn Visitor,
     cost: &'j mut Cost,
 }
@@ -145,8 +147,17 @@ impl<'j> LiveJoin<'j> {
             range_traces: FIRST_JOINED_TRACES,
             backoff: NeedleBackoff::default(),
             has_unfiltered: false,
+            is_included: &|_| true,
             visitor,
             cost,
+        }
+    }
+
+    /// Leaves out all other traces. The runs need not have the records of those.
+    pub fn only(self, is_included: &'j dyn Fn(&TraceId) -> bool) -> Self {
+        Self {
+            is_included,
+            ..self
         }
     }
 
@@ -225,8 +236,10 @@ impl<'j> LiveJoin<'j> {
             _ => most,
         };
         let is_deferred = matches!(selector, Selector::Deferred);
-        let is_wanted =
-            |id: &TraceId| job.excluded.contains(id) == is_deferred && plan.samples(*id);
+        let is_included = self.is_included;
+        let is_wanted = |id: &TraceId| {
+            job.excluded.contains(id) == is_deferred && plan.samples(*id) && is_included(id)
+        };
         // It has the traces of earlier segments that the sweep will meet again.
         let (mut seen, mut of_seen) = (TraceSet::default(), FoundMemory::default());
         let mut segment = Segment::default();
