@@ -65,7 +65,7 @@ impl Inner {
         tracing::warn!(
             object = KEY,
             resumes_after_silence_of = ?silence,
-            "Tempo's backend scheduler has recently written the job list; Vivace runs no compaction, retention or redaction until it has stopped"
+            "Tempo's backend scheduler has recently written the job list; Vivace runs no compaction, retention by age or redaction until it has stopped"
         );
         self.stand_by(format!(
             "Tempo's scheduler has written {KEY} within the last {silence:?}"

@@ -223,7 +223,7 @@ impl SizeRetention {
                 block_bytes,
                 limit_bytes = wanted,
                 delay = ?LOWERING_DELAY,
-                "other files have filled the bucket's volume; unless they are removed, the oldest blocks will be deleted after the delay"
+                "other files, or blocks that are not listed yet, take more of the bucket's volume; if that lasts, the oldest blocks will be deleted after the delay"
             );
         }
         limit

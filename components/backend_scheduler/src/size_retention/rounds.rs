@@ -142,7 +142,8 @@ struct Rounds<'a> {
 }
 
 impl Inner {
-    /// Applies the limits by size while this instance is active, and without the lease when space is running out. Never resolves.
+    /// Applies the limits by size while this instance is active, or gives way to Tempo's scheduler, which knows no such limits; and
+    /// without the lease when space is running out. Never resolves.
     pub(crate) async fn retain_by_size(&self) {
         let deps = &self.deps;
         let mut rounds = Rounds {
@@ -166,7 +167,9 @@ impl Inner {
             // After a crash that has lost the local files, the lease is taken for a minute, while the log goes on growing.
             let log_is_at_risk =
                 volume.is_some_and(|one| one.log_minimum_bytes > 0 && one.is_short());
-            let pause = if (self.check_open().is_ok() || deps.store.is_full() || log_is_at_risk)
+            let is_in_charge =
+                self.check_open().is_ok() || self.is_waiting_for_foreign_scheduler.get();
+            let pause = if (is_in_charge || deps.store.is_full() || log_is_at_risk)
                 && let Some(tenants) = deps.tenants()
             {
                 rounds.metrics.keep(tenants.into_iter().collect());

@@ -136,6 +136,24 @@ fn the_oldest_blocks_are_marked_without_a_worker_and_deleted_when_readers_know()
 }
 
 #[test]
+fn a_limit_applies_while_the_scheduler_gives_way_to_that_of_tempo() {
+    simulate(|world, scheduler| async move {
+        limit(&world, "t", 2500, false);
+        for minute in 0..5 {
+            world.store.insert("work.json", r#"{"shards": []}"#);
+            if minute == 4 {
+                (1..=5).for_each(|hours| store(&world, "t", hours.into(), hours * HOUR));
+                world.poll();
+            }
+            sleep(MINUTE).await;
+        }
+        assert_ne!(scheduler.status().role, Role::Active);
+        assert_eq!(blocks_with(&world, "t", BlockObject::Meta), [1, 2]);
+        Ok(())
+    });
+}
+
+#[test]
 fn a_block_with_a_span_from_a_clock_that_is_ahead_is_as_old_as_its_objects() {
     simulate(|world, _| async move {
         limit(&world, "t", 2500, false);

@@ -132,7 +132,7 @@ impl Inputs {
             {
                 let why = vivace_traceql::parse(line)
                     .err()
-                    .map(|error| error.to_string());
+                    .map(|error| error.to_string().replace('\n', "; "));
                 self.add(
                     Err(format!(
                         "not a query, trace ID, URL or log line: {}",
