@@ -248,12 +248,24 @@ impl Sim {
 
     /// Holds back everything between two processes, as a broken cable would.
     pub fn cut(&self, a: ProcessId, b: ProcessId) {
-        self.world.network.cut(a.0, b.0);
+        self.cut_one_way(a, b);
+        self.cut_one_way(b, a);
+    }
+
+    /// Holds back only what one process sends to another.
+    pub fn cut_one_way(&self, from: ProcessId, to: ProcessId) {
+        self.world.network.cut(from.0, to.0);
+    }
+
+    /// Steps the wall clock of a process, so that it is so many seconds ahead of the world's. Its monotonic clock stays.
+    pub fn set_clock_skew(&self, process: ProcessId, seconds: i64) {
+        (self.world.process(process).clock_skew_nanos).set(seconds.saturating_mul(1_000_000_000));
     }
 
     /// Lets traffic between two processes through again, what was held back first.
     pub fn heal(&self, a: ProcessId, b: ProcessId) {
         self.world.heal(a, b);
+        self.world.heal(b, a);
     }
 
     /// The simulated time.

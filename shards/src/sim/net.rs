@@ -27,13 +27,10 @@ pub(crate) struct Network {
     options: RefCell<NetworkOptions>,
     listeners: RefCell<BTreeMap<SocketAddr, Vec<Rc<Listening>>>>,
     pipes: RefCell<Vec<Weak<Pipe>>>,
+    /// By sender and receiver.
     cuts: RefCell<BTreeSet<(usize, usize)>>,
     held: RefCell<BTreeMap<(usize, usize), Vec<Event>>>,
     port: Cell<u16>,
-}
-
-fn pair(a: usize, b: usize) -> (usize, usize) {
-    (a.min(b), a.max(b))
 }
 
 impl Network {
@@ -54,16 +51,13 @@ impl Network {
     }
 
     pub(super) fn cut(&self, a: usize, b: usize) {
-        self.cuts.borrow_mut().insert(pair(a, b));
+        self.cuts.borrow_mut().insert((a, b));
     }
 
     /// Ends a cut; returns what it has held back, in order.
     pub(super) fn heal(&self, a: usize, b: usize) -> Vec<Event> {
-        self.cuts.borrow_mut().remove(&pair(a, b));
-        self.held
-            .borrow_mut()
-            .remove(&pair(a, b))
-            .unwrap_or_default()
+        self.cuts.borrow_mut().remove(&(a, b));
+        self.held.borrow_mut().remove(&(a, b)).unwrap_or_default()
     }
 
     /// Lets `event` happen after `delay`, or once a cut between the two ends has healed.
@@ -77,7 +71,7 @@ impl Network {
         world.after(
             delay,
             Box::new(move |world| {
-                let between = pair(from, to);
+                let between = (from, to);
                 if world.network.cuts.borrow().contains(&between) {
                     world
                         .network

@@ -25,6 +25,7 @@ pub(crate) struct Process {
     crash_wanted: Cell<bool>,
     /// None of its tasks is polled.
     pub(super) is_paused: Cell<bool>,
+    pub(super) clock_skew_nanos: Rc<Cell<i64>>,
     io_steps: Cell<u64>,
     crash_at: Cell<u64>,
     durable: RefCell<BTreeMap<TypeId, Rc<dyn Durable>>>,
@@ -47,6 +48,7 @@ impl Process {
             running: RefCell::new(None),
             crash_wanted: Cell::new(false),
             is_paused: Cell::new(false),
+            clock_skew_nanos: Rc::default(),
             io_steps: Cell::new(0),
             crash_at: Cell::new(0),
             durable: RefCell::default(),

@@ -123,7 +123,7 @@ impl World {
                     driver: DriverKind::Sim,
                     shares: Shares::default(),
                     inbox: Arc::clone(&run.inboxes()[shard]),
-                    clock: Clock::Sim(Rc::clone(&self.clock)),
+                    clock: Clock::Sim(Rc::clone(&self.clock), Rc::clone(&process.clock_skew_nanos)),
                     rng: self.rng.clone(),
                     run: Arc::clone(&run),
                     sim: Some(Rc::clone(&process)),

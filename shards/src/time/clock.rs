@@ -85,9 +85,12 @@ pub fn unix_nanos() -> u64 {
 #[derive(Clone)]
 pub(crate) enum Clock {
     Real,
-    /// Nanoseconds since the simulated world began, advanced by its scheduler.
+    /// Nanoseconds since the simulated world began, advanced by its scheduler, and the error of the process's wall clock.
     #[cfg(feature = "sim")]
-    Sim(std::rc::Rc<std::cell::Cell<u64>>),
+    Sim(
+        std::rc::Rc<std::cell::Cell<u64>>,
+        std::rc::Rc<std::cell::Cell<i64>>,
+    ),
 }
 
 /// Wall-clock time at the start of every simulated world: 2026-01-01T00:00:00Z.
@@ -99,7 +102,7 @@ impl Clock {
         match self {
             Clock::Real => real_nanos(),
             #[cfg(feature = "sim")]
-            Clock::Sim(now) => now.get(),
+            Clock::Sim(now, _) => now.get(),
         }
     }
 
@@ -107,7 +110,9 @@ impl Clock {
         match self {
             Clock::Real => real_unix_nanos(),
             #[cfg(feature = "sim")]
-            Clock::Sim(now) => SIM_EPOCH_NANOS + now.get(),
+            Clock::Sim(now, skew) => {
+                (SIM_EPOCH_NANOS + now.get()).saturating_add_signed(skew.get())
+            }
         }
     }
 }

@@ -33,6 +33,10 @@ use crate::info::{ObjectInfo, Page, PageRequest};
 /// Keys of one page of a listing.
 const PAGE_KEYS: usize = 1_000;
 
+/// How long a request over a cut route is retried, and how often.
+const CUT_TIMEOUT: Duration = Duration::from_secs(60);
+const CUT_RETRY: Duration = Duration::from_secs(1);
+
 struct Object {
     bytes: Bytes,
     last_modified: DateTime<Utc>,
@@ -49,6 +53,8 @@ pub struct SimStore {
     writes: Rc<Cell<u64>>,
     requests: Rc<RefCell<BTreeMap<Operation, u64>>>,
     largest: Rc<RefCell<BTreeMap<String, usize>>>,
+    /// The requests of this handle get no response.
+    is_cut: Rc<Cell<bool>>,
 }
 
 impl Durable for SimStore {
@@ -100,6 +106,20 @@ impl SimStore {
     /// An empty store without faults.
     pub fn new() -> Self {
         Self::default()
+    }
+
+    /// The same store, over a route of its own. Clones of it share that route.
+    #[must_use]
+    pub fn with_own_route(&self) -> Self {
+        Self {
+            is_cut: Rc::default(),
+            ..self.clone()
+        }
+    }
+
+    /// While the route is cut, requests hang until their timeout.
+    pub fn set_cut(&self, is_cut: bool) {
+        self.is_cut.set(is_cut);
     }
 
     /// All objects by key.
@@ -190,6 +210,13 @@ impl SimStore {
         action: impl Fn(&mut BTreeMap<String, Object>) -> Result<T, Error>,
     ) -> Result<T, Error> {
         *self.requests.borrow_mut().entry(operation).or_default() += 1;
+        let began = time::Instant::now();
+        while self.is_cut.get() {
+            if began.elapsed() >= CUT_TIMEOUT {
+                return Err(failure(operation, key, "the request timed out"));
+            }
+            time::sleep(CUT_RETRY).await;
+        }
         let effect = self.strike(operation, key);
         let mut late = match effect {
             Some(Effect::Late(delay)) => delay,
