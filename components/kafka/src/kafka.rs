@@ -8,10 +8,12 @@ use vivace_boxed::boxed;
 use vivace_config::blocks::ingest;
 #[cfg(feature = "sim")]
 use vivace_shards::sim;
+use vivace_shards::{Class, spawn};
 
 use crate::cluster::{Cluster, ClusterMember};
 use crate::error::{Error, ProduceError};
 use crate::inspection::Inspection;
+use crate::leader_check::{BrokerId, LeaderCheck, ReplicasByPartition};
 #[cfg(feature = "sim")]
 use crate::limits;
 use crate::member::{CommittedOffset, GroupMember, Kind as MemberKind, Membership};
@@ -24,7 +26,7 @@ use crate::sim::{SimClient, SimMember, SimTopic, SimTopics};
 ///
 /// Its futures are awaited on shards.
 #[derive(Clone)]
-pub struct Kafka(Backend);
+pub struct Kafka(Backend, Arc<LeaderCheck>);
 
 #[derive(Clone)]
 enum Backend {
@@ -57,13 +59,14 @@ impl Kafka {
         if let Some(topic) = simulated_topic(config) {
             return Ok(Self::simulated(topic));
         }
-        Ok(Self(Backend::Cluster(Arc::new(Cluster::new(config)?))))
+        let cluster = Arc::new(Cluster::new(config)?);
+        Ok(Self(Backend::Cluster(cluster), Arc::default()))
     }
 
     /// A client of a simulated topic, for a process of its world.
     #[cfg(feature = "sim")]
     pub fn simulated(topic: SimTopic) -> Self {
-        Self(Backend::Simulated(SimClient::new(topic)))
+        Self(Backend::Simulated(SimClient::new(topic)), Arc::default())
     }
 
     /// A topic that gets an id is not taken for a recreated one: it goes on without the id for as long as these commits name its old key.
@@ -153,6 +156,7 @@ impl Kafka {
 
     /// Reads a partition from an offset on. The offset belongs to the topic that [`Kafka::open`] or [`Kafka::topic`] returned last.
     pub fn read(&self, partition: u32, from: u64) -> Result<TopicReader, Error> {
+        self.watch_leaders(&[partition]);
         let kind = match &self.0 {
             Backend::Cluster(cluster) => Kind::Cluster(Cluster::read(cluster, partition, from)?),
             #[cfg(feature = "sim")]
@@ -182,6 +186,41 @@ impl Kafka {
         partitions: &[u32],
     ) -> Result<BTreeMap<u32, PartitionEnd>, Error> {
         either!(self, client => client.leader_ends(partitions).await)
+    }
+
+    /// From now on, this client and its readers follow a change of these partitions' leaders even if the old leader still answers.
+    /// To be called on a shard. [`Kafka::read`] does it for its partition.
+    pub fn watch_leaders(&self, partitions: &[u32]) {
+        if self.1.watch(partitions) {
+            let kafka = self.clone();
+            // It takes no CPU time, and results are partial if it has to wait.
+            spawn(Class::Ingest, async move { kafka.1.run(&kafka).await }).detach();
+        }
+    }
+
+    /// Why the leader of a watched partition may have been replaced unnoticed. None: an end offset that is requested after this call
+    /// covers all records that were acknowledged more than [`crate::limits::LEADER_UNCONFIRMED`] ago.
+    pub fn unconfirmed_leader(&self, partition: u32) -> Option<String> {
+        self.1.unconfirmed_cause(partition)
+    }
+
+    /// Whether it is open, and more than the leader check has it.
+    pub(crate) fn is_in_use(&self) -> bool {
+        Arc::strong_count(&self.1) > 1 && !either!(self, client => client.is_closed())
+    }
+
+    pub(crate) fn topic_name(&self) -> &str {
+        either!(self, client => client.topic_name())
+    }
+
+    /// Asks one broker (None: any), whose response also updates the client's leaders. None: it has not responded in time.
+    pub(crate) async fn replicas(&self, broker: Option<BrokerId>) -> Option<ReplicasByPartition> {
+        either!(self, client => client.replicas(broker).await)
+    }
+
+    /// Tells the consumers of a partition that wait for records below `end` where its leader is.
+    pub(crate) fn recover_stalled_consumers(&self, partition: u32, end: u64, leader: BrokerId) {
+        either!(self, client => client.recover_stalled_consumers(partition, end, leader));
     }
 
     /// The first record at or after an offset. None if there is none up to the end of the log, or the offset is outside the log.

@@ -91,6 +91,25 @@ pub const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 /// Readers ask this often whether the topic is still the same.
 pub const TOPIC_CHECK: Duration = Duration::from_secs(5);
 
+/// How often followers are asked to confirm a partition's leader, and how soon after a round in which they have not.
+pub const LEADER_CHECK: Duration = Duration::from_secs(5);
+pub const LEADER_RECHECK: Duration = Duration::from_secs(1);
+
+/// The same for followers that have never responded, and for a topic without replication.
+pub const RARE_LEADER_CHECK: Duration = Duration::from_secs(60);
+
+/// After this time the next follower is asked.
+pub const FOLLOWER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Followers that are asked at once. Each request holds a thread of the side runtime.
+pub const BROKERS_AT_ONCE: usize = 4;
+
+/// Query results are partial when a leader has not been confirmed for so long.
+pub const LEADER_UNCONFIRMED: Duration = Duration::from_secs(15);
+
+/// A consumer that gets none of a partition's new records for so long is replaced, but at most once in [`RARE_LEADER_CHECK`].
+pub const CONSUMER_STALL: Duration = Duration::from_secs(10);
+
 /// Writes that are under way when the process ends have this long, beside `write_timeout`.
 pub const CLOSE_GRACE: Duration = Duration::from_secs(3);
 

@@ -1,6 +1,6 @@
 //! Metrics of the clients and of consumer groups.
 
-use prometheus::{GaugeVec, IntGaugeVec};
+use prometheus::{GaugeVec, IntGauge, IntGaugeVec};
 use rdkafka::error::RDKafkaErrorCode;
 use vivace_shards::metrics::{counter_vec, float_gauge_vec, gauge_vec};
 
@@ -15,6 +15,33 @@ pub fn trouble(client: &str, code: Option<RDKafkaErrorCode>) {
         &["client", "error"],
     );
     counter.with_label_values(&[client, &code]).inc();
+}
+
+pub fn leader_check_active(topic: &str) -> IntGauge {
+    let gauges = gauge_vec(
+        "vivace_kafka_leader_check_active",
+        "0 if no follower of a replicated partition has ever responded, so that a replaced leader would go unnoticed.",
+        &["topic"],
+    );
+    gauges.with_label_values(&[topic])
+}
+
+pub fn unconfirmed_leaders(topic: &str) -> IntGauge {
+    let gauges = gauge_vec(
+        "vivace_kafka_unconfirmed_leaders",
+        "Partitions whose leader no follower has confirmed for 15 s. Query results are partial meanwhile.",
+        &["topic"],
+    );
+    gauges.with_label_values(&[topic])
+}
+
+pub fn stalled_consumer(action: &str) {
+    let counter = counter_vec(
+        "vivace_kafka_stalled_consumers_total",
+        "Consumers that did not get a partition's new records, by what was done: refresh_metadata or replace.",
+        &["action"],
+    );
+    counter.with_label_values(&[action]).inc();
 }
 
 /// Records behind the end.

@@ -79,6 +79,9 @@ impl IngestLog {
             }
             Self::Kafka(kafka, _) => {
                 let all = partitions(&commits.offsets);
+                if let Some(cause) = all.iter().find_map(|one| kafka.unconfirmed_leader(*one)) {
+                    return Err(Cause::Kafka.because(cause));
+                }
                 let mut ends = kafka.ends(&all).await.map_err(of_kafka)?;
                 let starts = kafka.starts(&all).await.map_err(of_kafka)?;
                 // Nobody commits an empty partition that is not in use, and release 0.2 would wait for that for ever.

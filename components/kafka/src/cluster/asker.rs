@@ -18,7 +18,10 @@ use super::context::Context;
 use super::failure::Failure;
 use super::native::{admin, offsets};
 use crate::inspection::Inspection;
-use crate::limits::{FIRST_PAUSE, FIRST_TIMEOUT, LONGEST_PAUSE, OPEN_TIMEOUT, REQUEST_TIMEOUT};
+use crate::leader_check::{BrokerId, ReplicasByPartition};
+use crate::limits::{
+    FIRST_PAUSE, FIRST_TIMEOUT, FOLLOWER_TIMEOUT, LONGEST_PAUSE, OPEN_TIMEOUT, REQUEST_TIMEOUT,
+};
 use crate::record::{PartitionEnd, TopicMetadata};
 
 pub struct Asker {
@@ -111,6 +114,11 @@ impl Asker {
         let found = admin::describe(self.client(), &self.topic, timeout)?;
         self.was_missing.fetch_or(found.is_none(), Relaxed);
         Ok(found)
+    }
+
+    /// One attempt at one broker (None: any).
+    pub fn replicas(&self, broker: Option<BrokerId>) -> Result<ReplicasByPartition, Failure> {
+        admin::replicas(self.client(), &self.topic, broker, FOLLOWER_TIMEOUT)
     }
 
     /// The key that the topic has on brokers without topic ids.

@@ -7,15 +7,19 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::thread::Thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rdkafka::consumer::{BaseConsumer, Consumer as _};
 use rdkafka::error::KafkaResult;
 use rdkafka::{Offset, TopicPartitionList};
+use vivace_shards::side;
 
 use super::context::Context;
+use super::native::admin;
 use super::native::queue::{FetchQueue, Polled};
-use crate::limits::{CONSUMERS, READ_BYTES};
+use crate::leader_check::BrokerId;
+use crate::limits::{CONSUMER_STALL, CONSUMERS, FOLLOWER_TIMEOUT, RARE_LEADER_CHECK, READ_BYTES};
+use crate::metrics;
 use crate::reader::FetchedRecords;
 
 /// What a reader gets.
@@ -45,6 +49,8 @@ pub struct Consumers {
     /// Is woken when something was fetched.
     thread: Thread,
     all: Vec<Consumer>,
+    /// When a stalled consumer was replaced last.
+    replaced_at: Option<Instant>,
 }
 
 struct Consumer {
@@ -60,6 +66,12 @@ struct Feed {
     to: flume::Sender<Delivery>,
     /// Is told once the records before it are taken.
     stopped: Option<String>,
+    /// The offset behind the records that were delivered.
+    position: u64,
+    /// The position at the previous leader check.
+    checked_position: Option<u64>,
+    /// The first leader check that has found it behind the end without progress.
+    stalled_at: Option<Instant>,
 }
 
 impl Consumers {
@@ -70,6 +82,7 @@ impl Consumers {
             topic: topic.to_owned(),
             thread,
             all: Vec::new(),
+            replaced_at: None,
         }
     }
 
@@ -99,8 +112,8 @@ impl Consumers {
         let mut read = self.all.iter().flat_map(|consumer| consumer.feeds.keys());
         let is_only_partition = read.all(|other| *other == partition);
         let soles = self.all.iter().filter(|one| one.sharing == Sharing::Sole);
-        let (soles, shared) = (soles.clone().count(), self.all.len() - soles.count());
-        let wants_sole = is_only_partition && soles < CONSUMERS;
+        let wants_sole = is_only_partition && soles.count() < CONSUMERS;
+        let is_unused = |sharing: &Sharing| self.all.iter().all(|one| one.sharing != *sharing);
         let is_free = |one: &Consumer| one.sharing == Sharing::Sole && one.feeds.is_empty();
         let has_room = |one: &Consumer| match one.sharing {
             Sharing::Sole => false,
@@ -117,8 +130,8 @@ impl Consumers {
         }
         let sharing = if wants_sole {
             Sharing::Sole
-        } else if shared < CONSUMERS {
-            Sharing::Shared(shared)
+        } else if let Some(unused) = (0..CONSUMERS).map(Sharing::Shared).find(is_unused) {
+            unused
         } else {
             return Err(format!(
                 "all {CONSUMERS} consumers are at their partition limit"
@@ -146,6 +159,42 @@ impl Consumers {
             }
         }
         busy
+    }
+
+    /// Empty fetches from a deposed leader look like an idle partition. So a consumer that stays behind `end` asks the leader for
+    /// metadata. If that does not help, it is replaced: with `client.rack`, librdkafka keeps a stale follower for five minutes.
+    pub fn recover_stalled(&mut self, partition: u32, end: u64, leader: BrokerId) {
+        // The last reference to a client waits for its threads.
+        let Ok(side) = side::handle() else { return };
+        let mut replaced = None;
+        for (place, consumer) in self.all.iter_mut().enumerate() {
+            let feed = consumer.feeds.get_mut(&partition);
+            let Some(stalled_for) = feed.and_then(|feed| feed.stalled_for(end)) else {
+                continue;
+            };
+            let is_due = |at: Instant| at.elapsed() >= RARE_LEADER_CHECK;
+            if stalled_for >= CONSUMER_STALL && self.replaced_at.is_none_or(is_due) {
+                (replaced, self.replaced_at) = (Some(place), Some(Instant::now()));
+                continue;
+            }
+            metrics::stalled_consumer("refresh_metadata");
+            let (client, topic) = (Arc::clone(&consumer.client), self.topic.clone());
+            side.spawn_blocking(move || {
+                admin::replicas(client.client(), &topic, Some(leader), FOLLOWER_TIMEOUT).is_ok()
+            });
+        }
+        if let Some(place) = replaced {
+            metrics::stalled_consumer("replace");
+            tracing::warn!(
+                partition,
+                end,
+                "a Kafka consumer gets none of a partition's new records; replacing it"
+            );
+            // Its readers hear that it has stopped, and begin anew.
+            let Consumer { feeds, client, .. } = self.all.remove(place);
+            drop(feeds);
+            super::discard(client);
+        }
     }
 
     /// Ends them; their readers hear of it.
@@ -209,6 +258,9 @@ impl Consumer {
             disconnects: self.client.context().disconnects(),
             to,
             stopped: None,
+            position: from,
+            checked_position: None,
+            stalled_at: None,
         };
         self.feeds.insert(partition, feed);
         Ok(())
@@ -223,6 +275,16 @@ impl Consumer {
 }
 
 impl Feed {
+    /// For how long it has had room for the records below `end`, and has got none.
+    fn stalled_for(&mut self, end: u64) -> Option<Duration> {
+        let has_moved = self.checked_position.replace(self.position) != Some(self.position);
+        if has_moved || self.position >= end || self.to.is_full() {
+            self.stalled_at = None;
+            return None;
+        }
+        Some(self.stalled_at.get_or_insert_with(Instant::now).elapsed())
+    }
+
     /// False: there was nothing to do.
     fn serve(&mut self, disconnects: u64) -> bool {
         if self.to.is_full() {
@@ -241,6 +303,7 @@ impl Feed {
                 Err(failure) => self.stopped = Some(failure.to_string()),
             }
         }
+        self.position = self.position.max(position.unwrap_or(0));
         // A broker may come back with another tail, and librdkafka notices that only where leader epochs differ. Also told without records:
         // the new tail may be as long as the old one.
         let interrupted = std::mem::replace(&mut self.disconnects, disconnects) != disconnects;

@@ -58,6 +58,7 @@ use settings::Settings;
 use topic::TopicInfo;
 
 use crate::error::Error;
+use crate::leader_check::{BrokerId, ReplicasByPartition};
 use crate::limits::{LOG_PAUSE, LOGS, REQUESTS};
 use crate::member::CommittedOffset;
 use crate::record::{PartitionEnd, TopicMetadata};
@@ -127,7 +128,11 @@ impl Cluster {
         })
     }
 
-    fn is_closed(&self) -> bool {
+    pub fn topic_name(&self) -> &str {
+        &self.settings.topic
+    }
+
+    pub fn is_closed(&self) -> bool {
         self.closed.load(Relaxed)
     }
 
@@ -239,6 +244,18 @@ impl Cluster {
             .await
             .map_err(|dropped| unavailable(dropped.to_string()))?;
         answer.map_err(|failure| self.error("fetch the end offset of", failure))
+    }
+
+    /// It takes none of the places for requests, which may all wait for a leader.
+    pub async fn replicas(&self, broker: Option<BrokerId>) -> Option<ReplicasByPartition> {
+        let asker = self.asker().await.ok()?;
+        beside(move || asker.replicas(broker)).await.flatten().ok()
+    }
+
+    pub fn recover_stalled_consumers(&self, partition: u32, end: u64, leader: BrokerId) {
+        let recover = move |desk: &mut Desk| desk.consumers.recover_stalled(partition, end, leader);
+        // If there is no room for the order, the next leader check repeats it.
+        let _ = self.service.order(recover);
     }
 
     pub async fn starts(&self, partitions: &[u32]) -> Result<Offsets, Error> {

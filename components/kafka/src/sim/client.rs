@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicI32, Ordering::Relaxed};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,9 +10,10 @@ use vivace_shards::time::{Instant, sleep, sleep_until, unix_nanos};
 use vivace_shards::{rand, sim};
 
 use super::state::State;
-use super::{SimReader, SimTopic};
+use super::{Route, SimReader, SimTopic};
 use crate::error::{Error, ProduceError};
-use crate::limits::{KEY_BYTES, RECORD_BYTES, WRITE_GRACE};
+use crate::leader_check::{BrokerId, ReplicasByPartition};
+use crate::limits::{FOLLOWER_TIMEOUT, KEY_BYTES, RECORD_BYTES, WRITE_GRACE};
 use crate::member::CommittedOffset;
 use crate::record::{KafkaRecord, PartitionEnd, TopicMetadata};
 
@@ -31,6 +32,10 @@ const WAY_MILLIS: u64 = 20;
 pub(crate) struct SimClient {
     pub(super) topic: SimTopic,
     closed: Arc<AtomicBool>,
+    /// The elections that its requests have heard of.
+    known_elections: Arc<AtomicI32>,
+    /// The same for its readers.
+    pub(super) readers_elections: Arc<AtomicI32>,
 }
 
 fn some_time() -> Duration {
@@ -55,11 +60,58 @@ impl Drop for Writing<'_> {
 
 impl SimClient {
     pub fn new(topic: SimTopic) -> Self {
-        let closed = Arc::default();
-        Self { topic, closed }
+        let is_isolated = topic.is_isolated();
+        let elections = topic.state().elections - i32::from(is_isolated);
+        Self {
+            topic,
+            closed: Arc::default(),
+            known_elections: Arc::new(elections.into()),
+            readers_elections: Arc::new(elections.into()),
+        }
     }
 
-    pub(super) fn is_closed(&self) -> bool {
+    pub fn topic_name(&self) -> &str {
+        "simulated"
+    }
+
+    pub async fn replicas(&self, broker: Option<BrokerId>) -> Option<ReplicasByPartition> {
+        let (route, is_away) = (self.topic.route(), self.topic.back_at(&[]).is_some());
+        let replicas = {
+            let state = self.topic.state();
+            let deposed = state.deposed_broker();
+            let old_leader = deposed.unwrap_or(state.elections % state.brokers);
+            // A client refreshes its metadata at the broker that it has used last.
+            let broker =
+                broker.unwrap_or(match state.misleads(self.known_elections.load(Relaxed)) {
+                    true => old_leader,
+                    false => state.elections % state.brokers,
+                });
+            let is_reached = !is_away && (route != Route::ToOldLeader || broker == old_leader);
+            is_reached.then(|| {
+                let elections = state.elections - i32::from(deposed == Some(broker));
+                self.known_elections.fetch_max(elections, Relaxed);
+                state.replicas(elections)
+            })
+        };
+        if replicas.is_none() {
+            sleep(FOLLOWER_TIMEOUT).await;
+        }
+        replicas
+    }
+
+    pub fn recover_stalled_consumers(&self, _partition: u32, _end: u64, _leader: BrokerId) {
+        let known = self.known_elections.load(Relaxed);
+        if self.readers_elections.fetch_max(known, Relaxed) < known {
+            self.topic.changed.notify_waiters();
+        }
+    }
+
+    /// Where a partition ends according to the broker that this client takes for its leader.
+    fn end(&self, state: &State, partition: u32) -> Option<PartitionEnd> {
+        state.end_for(partition, self.known_elections.load(Relaxed))
+    }
+
+    pub fn is_closed(&self) -> bool {
         self.closed.load(Relaxed)
     }
 
@@ -81,6 +133,11 @@ impl SimClient {
         if bytes as u64 > *RECORD_BYTES.end() || key.len() > KEY_BYTES {
             let limit = "the limit of a simulated topic".to_owned();
             return Err(ProduceError::RecordTooLarge { bytes, limit });
+        }
+        let after = WRITE_TIMEOUT + WRITE_GRACE;
+        if self.topic.cut_until().is_some() || self.topic.is_isolated() {
+            sleep(after).await;
+            return Err(ProduceError::Timeout { after });
         }
         if self.topic.state().fails() {
             sleep(some_time()).await;
@@ -105,7 +162,6 @@ impl SimClient {
             ticket,
         };
         step().await;
-        let after = WRITE_TIMEOUT + WRITE_GRACE;
         let until = Instant::now() + after;
         // Its offset and whether the writer hears of it, or when it arrives. None: the topic was made anew.
         let look = || {
@@ -187,7 +243,10 @@ impl SimClient {
 
     async fn ranges(&self, partitions: &[u32]) -> Result<BTreeMap<u32, (u64, u64)>, Error> {
         let find = |state: &mut State| {
-            let range = |partition: &u32| Some((*partition, state.range(*partition)?));
+            let range = |partition: &u32| {
+                let ((start, _), end) = (state.range(*partition)?, self.end(state, *partition)?);
+                Some((*partition, (start, end.offset)))
+            };
             let ranges = partitions.iter().map(range).collect::<Option<_>>();
             ranges.ok_or_else(|| no_partition("fetch offsets of"))
         };
@@ -201,7 +260,7 @@ impl SimClient {
         let find = |state: &mut State| {
             let has_leader =
                 |partition: &&u32| state.back_at(&[**partition], Instant::now()).is_none();
-            let end = |partition: &u32| Some((*partition, state.end(*partition)?));
+            let end = |partition: &u32| Some((*partition, self.end(state, *partition)?));
             Ok(partitions
                 .iter()
                 .filter(has_leader)
@@ -267,9 +326,12 @@ impl SimClient {
         group: &str,
         commits: &BTreeMap<u32, CommittedOffset>,
     ) -> Result<(), Error> {
-        let operation = "commit offsets to";
+        let (operation, is_isolated) = ("commit offsets to", self.topic.is_isolated());
         let commit = |state: &mut State| {
             may_use(state, operation, group)?;
+            if is_isolated {
+                return Err(unavailable(operation, "not enough in-sync replicas"));
+            }
             state.commit(group, commits.clone());
             match state.answer() {
                 true => Ok(()),

@@ -28,6 +28,18 @@ pub struct SimTopic {
     state: Arc<Mutex<State>>,
     /// Something may have come for those who wait.
     changed: Arc<Notify>,
+    route: Arc<Mutex<Route>>,
+}
+
+/// Which brokers the users of a handle can reach.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Route {
+    #[default]
+    ToAll,
+    /// Only the leader, or the deposed leader while there is one.
+    ToOldLeader,
+    /// None before that time.
+    CutUntil(Instant),
 }
 
 impl Durable for SimTopic {
@@ -49,6 +61,53 @@ impl SimTopic {
         Self {
             state: Arc::new(Mutex::new(State::new(partitions))),
             changed: Arc::default(),
+            route: Arc::default(),
+        }
+    }
+
+    /// The same topic, over a route of its own. Clones of it share that route.
+    #[must_use]
+    pub fn with_own_route(&self) -> Self {
+        Self {
+            route: Arc::default(),
+            ..self.clone()
+        }
+    }
+
+    fn route(&self) -> Route {
+        *self.route.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn set_route(&self, route: Route) {
+        *self.route.lock().unwrap_or_else(PoisonError::into_inner) = route;
+        self.changed.notify_waiters();
+    }
+
+    /// From now on, three brokers have a replica of every partition.
+    pub fn replicate(&self) {
+        self.change(|state| state.brokers = 3);
+    }
+
+    /// Another broker takes over, and producers follow it. The old leader does not hear of that: until [`SimTopic::rejoin_leader`], it
+    /// goes on serving its last end offsets to the clients and readers that use it.
+    pub fn depose_leader(&self) {
+        self.change(State::depose_leader);
+    }
+
+    pub fn rejoin_leader(&self) {
+        self.change(|state| state.deposed_ends = None);
+    }
+
+    /// Whether this handle reaches only a deposed leader.
+    fn is_isolated(&self) -> bool {
+        self.route() == Route::ToOldLeader && self.state().deposed_ends.is_some()
+    }
+
+    /// When this handle's route is back, if it is cut.
+    fn cut_until(&self) -> Option<Instant> {
+        match self.route() {
+            Route::CutUntil(until) => Some(until).filter(|until| Instant::now() < *until),
+            Route::ToAll | Route::ToOldLeader => None,
         }
     }
 
@@ -58,7 +117,8 @@ impl SimTopic {
 
     /// When the brokers and the leaders of these partitions are back, if any is away.
     fn back_at(&self, partitions: &[u32]) -> Option<Instant> {
-        self.state().back_at(partitions, Instant::now())
+        let cut_until = self.cut_until();
+        cut_until.max(self.state().back_at(partitions, Instant::now()))
     }
 
     fn change<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {

@@ -1,11 +1,13 @@
 //! A reader of a simulated partition.
 
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use vivace_shards::rand;
 use vivace_shards::time::{Instant, timeout};
 
 use super::client::{SimClient, step};
+use super::state::State;
 use crate::error::ConsumeError;
 use crate::reader::FetchedRecords;
 
@@ -76,9 +78,10 @@ impl SimReader {
     fn has_result(&mut self) -> Result<bool, ConsumeError> {
         let (partition, wanted) = (self.partition, self.next);
         let now = Instant::now();
+        let is_away = self.client.topic.back_at(&[partition]).is_some();
         let mut state = self.client.topic.state();
         state.settle(now);
-        if state.back_at(&[partition], now).is_some() {
+        if is_away {
             self.interrupted = true;
             return Ok(false);
         }
@@ -104,16 +107,23 @@ impl SimReader {
                 wanted,
                 end,
             }),
-            Some((_, end)) => Ok(wanted < end || self.interrupted),
+            Some(_) => Ok(wanted < self.served_end(&state) || self.interrupted),
         }
+    }
+
+    /// A deposed leader has no new records.
+    fn served_end(&self, state: &State) -> u64 {
+        let end = state.end_for(self.partition, self.client.readers_elections.load(Relaxed));
+        end.map_or(0, |end| end.offset)
     }
 
     /// Some of what is there.
     fn take(&mut self) -> FetchedRecords {
         let state = self.client.topic.state();
-        let end = state.range(self.partition).map_or(0, |(_, end)| end);
+        let end = self.served_end(&state).max(self.next);
         let some = 1 + rand::below(end.saturating_sub(self.next).max(1));
-        let records = state.read(self.partition, self.next, some);
+        let mut records = state.read(self.partition, self.next, some);
+        records.retain(|record| record.offset < end);
         self.next = match records.last() {
             Some(last) if records.len() as u64 == some => last.offset + 1,
             _ => end,

@@ -6,6 +6,7 @@ use vivace_shards::rand;
 use vivace_shards::time::Instant;
 
 use super::member::Members;
+use crate::leader_check::{BrokerId, Replicas, ReplicasByPartition};
 use crate::member::CommittedOffset;
 use crate::record::{KafkaRecord, PartitionEnd, TopicMetadata};
 
@@ -29,6 +30,12 @@ pub(super) struct State {
     /// How often they were stalled.
     pub stalls: u64,
     pub lost_answers: u32,
+    /// Each has a replica of every partition.
+    pub brokers: BrokerId,
+    /// Changes of the leader so far. One broker leads all partitions.
+    pub elections: BrokerId,
+    /// The ends that the previous leader still reports. None: it knows of its successor.
+    pub deposed_ends: Option<BTreeMap<u32, PartitionEnd>>,
     /// Number of the next record under way.
     next_ticket: u64,
     /// Offsets of records that have arrived, until their writers know.
@@ -90,6 +97,9 @@ impl State {
             stalled_until: None,
             stalls: 0,
             lost_answers: 0,
+            brokers: 1,
+            elections: 0,
+            deposed_ends: None,
             next_ticket: 0,
             arrived: BTreeMap::new(),
         };
@@ -175,6 +185,45 @@ impl State {
             partition.leaderless_until = Some(until);
             partition.leader_epoch += 1;
         }
+    }
+
+    pub fn depose_leader(&mut self) {
+        let numbers = 0..self.topic().partitions;
+        let ends = numbers.filter_map(|partition| Some((partition, self.end(partition)?)));
+        self.deposed_ends = Some(ends.collect());
+        self.elections += 1;
+        (self.partitions.iter_mut()).for_each(|partition| partition.leader_epoch += 1);
+    }
+
+    pub fn deposed_broker(&self) -> Option<BrokerId> {
+        (self.deposed_ends.as_ref()).map(|_| (self.elections - 1) % self.brokers)
+    }
+
+    /// Whether a client that has heard of so many elections still uses the deposed leader.
+    pub fn misleads(&self, known_elections: BrokerId) -> bool {
+        self.deposed_ends.is_some() && known_elections < self.elections
+    }
+
+    /// Where a partition ends for such a client.
+    pub fn end_for(&self, partition: u32, known_elections: BrokerId) -> Option<PartitionEnd> {
+        match (self.deposed_ends.as_ref()).filter(|_| self.misleads(known_elections)) {
+            Some(ends) => ends.get(&partition).copied(),
+            None => self.end(partition),
+        }
+    }
+
+    /// What a broker says that has heard of so many elections.
+    pub fn replicas(&self, known_elections: BrokerId) -> ReplicasByPartition {
+        let leader = known_elections % self.brokers;
+        let out_of_sync = (self.deposed_broker()).filter(|_| known_elections == self.elections);
+        let is_follower = |broker: &BrokerId| *broker != leader && Some(*broker) != out_of_sync;
+        let replicas = Replicas {
+            leader: Some(leader),
+            followers: (0..self.brokers).filter(is_follower).collect(),
+            count: self.brokers.unsigned_abs() as usize,
+        };
+        let numbers = 0..self.topic().partitions;
+        numbers.map(|number| (number, replicas.clone())).collect()
     }
 
     /// When the brokers and the leaders of these partitions are back, if any is away.

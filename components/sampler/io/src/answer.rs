@@ -11,7 +11,7 @@ use vivace_protocol::internal::{
     self, Caller, JobOutput, QueryJob, SearchQuestion, Source, TraceSet,
 };
 use vivace_sampler::{ExplainedDecision, Pinning};
-use vivace_shards::time::{Instant, sleep, timeout, unix_nanos};
+use vivace_shards::time::{Instant, sleep, timeout};
 use vivace_shards::{BoxError, breathe};
 
 use crate::limits::{CATCH_UP_PATIENCE, KAFKA_PATIENCE, MATCHING_TRACES, OVERDUE_AFTER};
@@ -43,6 +43,7 @@ pub async fn answer(context: &Context, request: Request) -> Result<Response, Box
             (Some(_), false) => Err("this sampler does not own the partition".into()),
         };
     };
+    let gap = unconfirmed_leader(context, &partition);
     if !matches!(
         question,
         Some(Question::Ranges(_) | Question::Run(_) | Question::Progress(true))
@@ -57,6 +58,7 @@ pub async fn answer(context: &Context, request: Request) -> Result<Response, Box
     };
     let mut response = Response {
         counts: context.shared.counts(),
+        gap,
         ..Response::default()
     };
     match question.ok_or("the request is of a newer release")? {
@@ -121,11 +123,16 @@ fn check_progress(context: &Context, partition: &Partition) -> Result<(), BoxErr
     // The end of a copy is not that of the log.
     let is_drained =
         context.shared.topics.is_none() && partition.forwarded.get() >= partition.recent.end();
-    let lag = Duration::from_nanos(unix_nanos().saturating_sub(partition.settled.get()));
-    if is_drained || lag <= OVERDUE_AFTER {
-        return Ok(());
+    if !is_drained && partition.lag() > OVERDUE_AFTER {
+        return Err(format!("the sampler lags by more than {OVERDUE_AFTER:?}").into());
     }
-    Err(format!("the sampler lags by more than {OVERDUE_AFTER:?}").into())
+    unconfirmed_leader(context, partition).map_or(Ok(()), |cause| Err(cause.into()))
+}
+
+/// Why the partition may have records that [`catch_up`] does not wait for.
+pub fn unconfirmed_leader(context: &Context, partition: &Partition) -> Option<String> {
+    let topics = context.shared.topics.as_ref()?;
+    topics.spans.unconfirmed_leader(partition.recent.partition)
 }
 
 /// The spans of a tenant without policies have no decision wait: each one that is still here is overdue.

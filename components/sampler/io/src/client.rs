@@ -300,6 +300,13 @@ impl Samplers for SamplerClient {
                 (self.shared.truncated).report(&caller.tenant, trace, is_truncated);
             }
             for (partition, response) in responses {
+                if let Ok(Response {
+                    gap: Some(cause), ..
+                }) = &response
+                    && self.may_have(&caller.tenant)
+                {
+                    add_gap(&mut gaps, partition, cause);
+                }
                 let sampler = (partition, &*caller.tenant);
                 self.take_pages(sampler, trace, response, sink, &mut gaps)
                     .await?;

@@ -127,6 +127,9 @@ pub struct Response {
     /// Of `Find` and `FindPage`: the trace has lost spans to `max_bytes_per_trace`.
     #[prost(bool, tag = 40)]
     pub is_truncated: bool,
+    /// Why the sampler may lack recent spans. Lookups report it.
+    #[prost(string, optional, tag = 41)]
+    pub gap: Option<String>,
     /// Of `FindPage`: the offset of the next page.
     #[prost(uint64, optional, tag = 7)]
     pub next: Option<u64>,

@@ -57,7 +57,10 @@ pub struct Partition {
     /// No record below this offset is undecided, or part of a step that is not forwarded.
     pub forwarded: Cell<u64>,
     /// Unix nanoseconds: all records that were due by then are forwarded.
-    pub settled: Cell<u64>,
+    settled: Cell<u64>,
+    wall: Cell<Wall>,
+    /// When a record was read last, or the end of the log was confirmed.
+    progressed_at: Cell<Instant>,
     /// Unix nanoseconds: when this process took it over.
     pub restored: u64,
     pub pins: PinQueue,
@@ -82,11 +85,28 @@ impl Partition {
             wanted_floors: RefCell::default(),
             forwarded: Cell::new(last.first_needed()),
             settled: Cell::new(last.time),
+            wall: Cell::new(Wall(unix_nanos(), Instant::now())),
+            progressed_at: Cell::new(Instant::now()),
             restored: unix_nanos(),
             pins: PinQueue::default(),
             adoptions: Adoptions::default(),
         };
         (Rc::new(partition), marks, last)
+    }
+
+    /// The wall clock in Unix nanoseconds, except that it never goes back: waiting records would not become due.
+    fn now(&self) -> u64 {
+        let (Wall(before, then), now) = (self.wall.get(), Instant::now());
+        let passed = u64::try_from((now - then).as_nanos()).unwrap_or(0);
+        let nanos = (before + passed).max(unix_nanos());
+        self.wall.set(Wall(nanos, now));
+        nanos
+    }
+
+    /// How far the forwarded records are behind. After a restart, `settled` can still be of a clock that was ahead.
+    pub fn lag(&self) -> Duration {
+        let behind = Duration::from_nanos(self.now().saturating_sub(self.settled.get()));
+        behind.max(self.progressed_at.get().elapsed())
     }
 
     /// Whether a redaction waits for a floor that is reached and not logged yet.
@@ -125,24 +145,15 @@ impl Partition {
     }
 }
 
-/// The wall clock, except that it never goes back: waiting records would not become due.
+/// The last reading of [`Partition::now`], and when it was taken.
+#[derive(Clone, Copy)]
 struct Wall(u64, Instant);
-
-impl Wall {
-    fn now(&mut self) -> u64 {
-        let now = Instant::now();
-        let passed = u64::try_from((now - self.1).as_nanos()).unwrap_or(0);
-        *self = Self((self.0 + passed).max(unix_nanos()), now);
-        self.0
-    }
-}
 
 pub struct Session<'s> {
     context: &'s Context,
     partition: &'s Partition,
     logs: Box<dyn Logs + 's>,
     marks: Marks,
-    wall: Wall,
     reader: Option<IngestLogReader>,
     /// Read, and waiting for a step that was due before it came.
     next: Option<(AdaptiveRecord, u64)>,
@@ -169,7 +180,6 @@ impl<'s> Session<'s> {
             partition,
             logs,
             marks,
-            wall: Wall(unix_nanos(), Instant::now()),
             reader: None,
             next: None,
             confirmation: None,
@@ -262,11 +272,14 @@ impl<'s> Session<'s> {
         }
     }
 
-    fn next_step(&mut self) -> Option<u64> {
-        self.partition.sampler.borrow().next_step(self.wall.now())
+    fn next_step(&self) -> Option<u64> {
+        self.partition
+            .sampler
+            .borrow()
+            .next_step(self.partition.now())
     }
 
-    fn is_due(&mut self) -> bool {
+    fn is_due(&self) -> bool {
         let clock = self.partition.sampler.borrow().clock();
         self.next_step().is_some_and(|at| at <= clock)
     }
@@ -350,7 +363,7 @@ impl<'s> Session<'s> {
                     None => return false,
                 },
             };
-            sampler.borrow_mut().advance(time.min(self.wall.now()));
+            sampler.borrow_mut().advance(time.min(self.partition.now()));
             if self.is_due() {
                 self.next = Some((record, time));
                 break;
@@ -359,6 +372,7 @@ impl<'s> Session<'s> {
                 self.set_policies(&record.tenant);
             }
             sampler.borrow_mut().observe(&record);
+            self.partition.progressed_at.set(Instant::now());
             bytes += record.batch.as_bytes().len() as u64;
             breathe().await;
         }
@@ -367,7 +381,7 @@ impl<'s> Session<'s> {
 
     /// The wall clock moves the sampler's only once all records that had come by then are read.
     async fn confirm_end(&mut self) {
-        let now = self.wall.now();
+        let now = self.partition.now();
         let is_stale = self
             .confirmed
             .is_none_or(|at| at.elapsed() >= IDLE_CONFIRMATION);
@@ -380,6 +394,7 @@ impl<'s> Session<'s> {
         let mut sampler = self.partition.sampler.borrow_mut();
         if let Some((_, time)) = self.confirmation.take_if(|(end, _)| *end <= sampler.lead()) {
             sampler.advance(time);
+            self.partition.progressed_at.set(Instant::now());
         }
         // A copy without room gets no further until records are decided and deleted.
         if self.partition.recent.arrivals.is_stalled.get()

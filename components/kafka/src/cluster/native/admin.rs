@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::ffi::c_char;
+use std::ptr::null_mut;
 use std::time::Duration;
 
 use rdkafka::bindings as native;
@@ -16,6 +17,7 @@ use super::{Event, Owned, failed, millis, read, response, text};
 use crate::cluster::context::Context;
 use crate::cluster::failure::Failure;
 use crate::inspection::{Inspection, TopicRights};
+use crate::leader_check::{BrokerId, Replicas, ReplicasByPartition};
 use crate::record::TopicMetadata;
 
 type Options = *const native::rd_kafka_AdminOptions_t;
@@ -78,6 +80,7 @@ fn ask(
 fn with_description<T>(
     client: &Client<Context>,
     topic: &str,
+    broker: Option<BrokerId>,
     with_rights: bool,
     timeout: Duration,
     take: impl FnOnce(*const native::rd_kafka_TopicDescription_t) -> T,
@@ -97,6 +100,10 @@ fn with_description<T>(
             let error = include(options.cast_mut(), with_rights.into());
             if !error.is_null() {
                 native::rd_kafka_error_destroy(error);
+            }
+            if let Some(broker) = broker {
+                // It fails only for a negative ID, and has no room for a message then.
+                native::rd_kafka_AdminOptions_set_broker(options.cast_mut(), broker, null_mut(), 0);
             }
             let client = client.native_ptr();
             native::rd_kafka_DescribeTopics(client, topics.ptr(), options, queue);
@@ -129,7 +136,7 @@ pub fn inspect(
 ) -> Result<Option<Inspection>, Failure> {
     use native::rd_kafka_AclOperation_t as Acl;
     // SAFETY: the description and all that is part of it live during the closure. Each list has as many entries as is told with it.
-    with_description(client, topic, true, timeout, |topic| unsafe {
+    with_description(client, topic, None, true, timeout, |topic| unsafe {
         let count = |len: usize| u32::try_from(len).unwrap_or(u32::MAX);
         let mut len = 0;
         let list = native::rd_kafka_TopicDescription_partitions(topic, &mut len);
@@ -162,6 +169,43 @@ pub fn inspect(
     })
 }
 
+/// Asks one broker (None: any). The client takes the leaders of the response for itself, unless it knows later ones. Empty if there
+/// is no such topic.
+pub fn replicas(
+    client: &Client<Context>,
+    topic: &str,
+    broker: Option<BrokerId>,
+    timeout: Duration,
+) -> Result<ReplicasByPartition, Failure> {
+    // SAFETY: as in `inspect`. A node is read only if it is not null.
+    let found = with_description(client, topic, broker, false, timeout, |topic| unsafe {
+        let id = |node: *const native::rd_kafka_Node_t| {
+            let id = (!node.is_null()).then(|| native::rd_kafka_Node_id(node));
+            id.filter(|id| *id >= 0)
+        };
+        let mut len = 0;
+        let list = native::rd_kafka_TopicDescription_partitions(topic, &mut len);
+        let partitions = entries(list, len).iter().filter_map(|&partition| {
+            let number = native::rd_kafka_TopicPartitionInfo_partition(partition);
+            let leader = id(native::rd_kafka_TopicPartitionInfo_leader(partition));
+            let (mut count, mut in_sync_count) = (0, 0);
+            native::rd_kafka_TopicPartitionInfo_replicas(partition, &mut count);
+            let in_sync = native::rd_kafka_TopicPartitionInfo_isr(partition, &mut in_sync_count);
+            let in_sync = entries(in_sync, in_sync_count)
+                .iter()
+                .filter_map(|node| id(*node));
+            let replicas = Replicas {
+                leader,
+                followers: in_sync.filter(|broker| Some(*broker) != leader).collect(),
+                count,
+            };
+            Some((u32::try_from(number).ok()?, replicas))
+        });
+        partitions.collect()
+    });
+    Ok(found?.unwrap_or_default())
+}
+
 /// None: there is no such topic.
 pub fn describe(
     client: &Client<Context>,
@@ -169,7 +213,7 @@ pub fn describe(
     timeout: Duration,
 ) -> Result<Option<TopicMetadata>, Failure> {
     // SAFETY: the description and its id live during the closure.
-    with_description(client, name, false, timeout, |topic| unsafe {
+    with_description(client, name, None, false, timeout, |topic| unsafe {
         let mut partitions = 0;
         native::rd_kafka_TopicDescription_partitions(topic, &mut partitions);
         let id = native::rd_kafka_TopicDescription_topic_id(topic);

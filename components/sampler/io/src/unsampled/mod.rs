@@ -26,7 +26,7 @@ use self::evaluate::Results;
 use self::message::{Answer, RangeJob, Window};
 pub use self::reader::TraceReader;
 pub use self::zones::Zones;
-use crate::answer::catch_up;
+use crate::answer::{catch_up, unconfirmed_leader};
 use crate::limits::{RANGE_BYTES, RANGES_PER_BUDGET, ZONE_BYTES};
 use crate::node::Context;
 use crate::session::Partition;
@@ -68,13 +68,14 @@ pub async fn list(
     tenant: &str,
     window: Window,
 ) -> Answer {
+    let unconfirmed = unconfirmed_leader(context, partition);
     let lag = catch_up(context, partition).await.err();
     let ranges = ranges(partition, tenant, &(window.start..=window.end));
     Answer {
         ranges: ranges.iter().map(Into::into).collect(),
         complete_since: complete_since(partition),
         restored: partition.restored,
-        gap: lag.map(|error| error.to_string()),
+        gap: lag.map(|error| error.to_string()).or(unconfirmed),
         ..Answer::default()
     }
 }
