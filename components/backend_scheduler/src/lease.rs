@@ -5,9 +5,12 @@
 //! `work.json` was written, and nobody is told of a job that is not there: whoever takes the lease knows all that runs.
 
 use std::cell::{Cell, RefCell};
+use std::convert::Infallible;
+use std::pin::pin;
 
 use bytes::Bytes;
 use chrono::{DateTime, SecondsFormat, Utc};
+use futures_util::future::{Either, select};
 use serde::{Deserialize, Serialize};
 use vivace_limits::Backoff;
 use vivace_shards::BoxError;
@@ -202,6 +205,28 @@ impl Inner {
 
     /// Keeps the lease, and writes what others wait for. Returns who has it when it is lost.
     pub(crate) async fn keep_lease(&self, held: &Held, commits: &Commits) -> String {
+        match select(
+            pin!(self.renew_lease(held, commits)),
+            pin!(self.report_expiry(held)),
+        )
+        .await
+        {
+            Either::Left((holder, _)) => holder,
+        }
+    }
+
+    /// Without its bucket, an instance does not hear that another has taken over. So its gauge goes by the lease's deadline.
+    async fn report_expiry(&self, held: &Held) -> Infallible {
+        let taken = Instant::now();
+        loop {
+            let left = LEASE.saturating_sub(held.confirmed.get().unwrap_or(taken).elapsed());
+            let is_active = !left.is_zero() && self.check_open().is_ok();
+            self.metrics.is_active.set(is_active.into());
+            sleep(left.max(RETRY_FIRST)).await;
+        }
+    }
+
+    async fn renew_lease(&self, held: &Held, commits: &Commits) -> String {
         let mut backoff = Backoff::new(RETRY_FIRST, RETRY_MOST);
         loop {
             // Whoever comes meanwhile shares the next write.

@@ -1,7 +1,7 @@
 //! The commits of all partitions, for whoever lists blocks.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
@@ -36,6 +36,8 @@ pub struct BuilderCommits {
     known: Cell<Option<TopicMetadata>>,
     failed: Cell<Option<Instant>>,
     ends: RefCell<HighestEnds>,
+    /// Partitions that had a block builder's mirror and no commit in the bucket at the last listing.
+    without_commits: RefCell<BTreeSet<u32>>,
 }
 
 impl CommitSource for BuilderCommits {
@@ -48,6 +50,9 @@ impl CommitSource for BuilderCommits {
             let Some((topic, mirrors)) = self.ask_kafka().await else {
                 return false;
             };
+            if !self.without_commits.borrow().is_empty() {
+                return false;
+            }
             if known.unknown || (topic.id, topic.key) != (known.log, known.key) {
                 return false;
             }
@@ -69,6 +74,7 @@ impl BuilderCommits {
             known: Cell::default(),
             failed: Cell::default(),
             ends: RefCell::default(),
+            without_commits: RefCell::default(),
         }
     }
 
@@ -94,6 +100,15 @@ impl BuilderCommits {
             key: topic.key,
             ..Commits::default()
         };
+        // A builder writes its commit before the mirror, and the mirror was read first. Offsets without a note are Tempo's.
+        let without_commits = (mirrors.iter().flatten())
+            .filter(|(partition, mirror)| {
+                mirror.note.is_some() && mirror.offset > 0 && !newest.contains_key(partition)
+            })
+            .map(|(partition, _)| *partition);
+        // A listing of the bucket may lag once.
+        let before = self.without_commits.replace(without_commits.collect());
+        commits.in_other_bucket = &before & &self.without_commits.borrow();
         let mut bucket_is_enough = true;
         for partition in 0..topic.partitions {
             let name = newest.get(&partition);

@@ -150,6 +150,11 @@ impl Coverage {
                     .extend(behind_commit.map(|end| (partition, *end)));
                 continue;
             }
+            if commits.in_other_bucket.contains(&partition) {
+                let cause = "its block builder has stored blocks in a bucket that this process does not read: all processes need the same \
+                             storage.trace, and the local backend needs a shared directory";
+                self.lacks_one(gap, cause)?;
+            }
             if commits.is_recovering(partition) {
                 let cause =
                     "its block builder is reading records again after the Kafka log changed";

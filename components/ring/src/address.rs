@@ -1,12 +1,18 @@
 //! The address that this process announces.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _, UdpSocket};
 
 use nix::ifaddrs::getifaddrs;
+use vivace_config::blocks::memberlist::Memberlist;
+use vivace_config::blocks::ring::Ring;
+use vivace_shards::dns::{Address, Discovery};
 
-/// The first address of the first of these network interfaces that has one; else that of any other interface, else the loopback's.
+use crate::limits::ROUTED_SEEDS;
+
+/// The first address of the first of these network interfaces that has one; else the source address of the route to the seeds of the
+/// gossip, else that of any other interface, else the loopback's. May block for DNS.
 /// The other IP family is taken if the machine has no address of the preferred one, as in an IPv6-only pod.
-pub fn of_interfaces(names: &[String], prefers_v6: bool) -> IpAddr {
+pub fn of_interfaces(names: &[String], prefers_v6: bool, gossip: &Memberlist) -> IpAddr {
     let all: Vec<(String, IpAddr)> = match getifaddrs() {
         Ok(all) => all
             .filter_map(|interface| {
@@ -23,19 +29,57 @@ pub fn of_interfaces(names: &[String], prefers_v6: bool) -> IpAddr {
             Vec::new()
         }
     };
-    choose(all, names, prefers_v6)
+    choose(all, names, prefers_v6, || {
+        route_to_seeds(gossip, prefers_v6)
+    })
 }
 
-fn choose(mut all: Vec<(String, IpAddr)>, names: &[String], prefers_v6: bool) -> IpAddr {
-    all.retain(|(_, ip)| !ip.is_loopback() && !is_link_local(*ip));
+/// The local address from which the first seed is reached that is not on loopback. The brokers of Kafka may be on another network.
+fn route_to_seeds(gossip: &Memberlist, prefers_v6: bool) -> Option<IpAddr> {
+    let source = |seed: SocketAddr| {
+        let any: IpAddr = match seed {
+            SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
+            SocketAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
+        };
+        let socket = UdpSocket::bind((any, 0)).ok()?;
+        // This sends no packet.
+        socket.connect(seed).ok()?;
+        Some(socket.local_addr().ok()?.ip()).filter(|ip| is_routable(*ip))
+    };
+    let mut seeds = gossip.join_members.iter().take(ROUTED_SEEDS);
+    seeds.find_map(|seed| {
+        let seed = Address::parse(seed, Some(Memberlist::default().bind_port)).ok()?;
+        if !matches!(seed.discovery, Discovery::Static | Discovery::Host) {
+            return None;
+        }
+        let resolved = (seed.host.as_str(), seed.port).to_socket_addrs().ok()?;
+        (resolved.filter_map(source)).min_by_key(|ip| ip.is_ipv6() != prefers_v6)
+    })
+}
+
+fn is_routable(ip: IpAddr) -> bool {
+    !ip.is_loopback() && !is_link_local(ip)
+}
+
+fn choose(
+    mut all: Vec<(String, IpAddr)>,
+    names: &[String],
+    prefers_v6: bool,
+    route_to_seeds: impl FnOnce() -> Option<IpAddr>,
+) -> IpAddr {
+    let first_named = |all: &[(String, IpAddr)]| {
+        let address_of = |name| all.iter().find(|(of, _)| of == name).map(|(_, ip)| *ip);
+        names.iter().find_map(address_of)
+    };
+    all.retain(|(_, ip)| is_routable(*ip));
+    // Names that the operator has chosen count for more than the IP family.
+    let of_any_family =
+        first_named(&all).filter(|_| names != &Ring::default().instance_interface_names[..]);
     if all.iter().any(|(_, ip)| ip.is_ipv6() == prefers_v6) {
         all.retain(|(_, ip)| ip.is_ipv6() == prefers_v6);
     }
-    let mut named = names
-        .iter()
-        .filter_map(|name| all.iter().find(|(of, _)| of == name));
-    if let Some((_, ip)) = named.next() {
-        return *ip;
+    if let Some(ip) = first_named(&all).or(of_any_family).or_else(route_to_seeds) {
+        return ip;
     }
     let other = all.first().map(|(_, ip)| *ip);
     let ip = other.unwrap_or_else(|| IpAddr::from([127, 0, 0, 1]));
@@ -68,8 +112,35 @@ mod tests {
             let all = ips
                 .split(' ')
                 .map(|ip| ("eth0".to_owned(), ip.parse().unwrap()));
-            let chosen = choose(all.collect(), &["eth0".to_owned()], prefers_v6);
+            let chosen = choose(all.collect(), &["eth0".to_owned()], prefers_v6, || None);
             assert_eq!(chosen.to_string(), want);
         }
+    }
+
+    #[test]
+    fn without_a_default_interface_a_named_one_wins_and_then_the_route_to_the_seeds() {
+        let all = [
+            ("docker0", "172.17.0.1"),
+            ("bond0", "fd77::1"),
+            ("eno1", "10.88.0.1"),
+        ];
+        let all = all.map(|(name, ip)| (name.to_owned(), ip.parse().unwrap()));
+        let defaults = Ring::default().instance_interface_names;
+        for (names, route, want) in [
+            (&["bond0".to_owned()][..], Some("10.88.0.1"), "fd77::1"),
+            (&defaults, Some("fd77::1"), "fd77::1"),
+            (&defaults, None, "172.17.0.1"),
+        ] {
+            let route = || route.map(|ip| ip.parse().unwrap());
+            assert_eq!(choose(all.to_vec(), names, false, route).to_string(), want);
+        }
+        let on_loopback = Memberlist {
+            join_members: vivace_config::types::Csv(vec![
+                "127.0.1.1".into(),
+                "dnssrv+vivace".into(),
+            ]),
+            ..Memberlist::default()
+        };
+        assert_eq!(route_to_seeds(&on_loopback, false), None);
     }
 }

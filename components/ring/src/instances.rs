@@ -1,6 +1,10 @@
 //! The live stores of one moment.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
+
+use vivace_shards::time::Instant;
+use vivace_sort::ColdSort;
 
 use crate::desc::{Instance, InstanceState, RingDesc};
 
@@ -9,14 +13,61 @@ use crate::desc::{Instance, InstanceState, RingDesc};
 pub struct Instances {
     desc: RingDesc,
     timeout: Duration,
+    /// By instance ID.
+    sightings: BTreeMap<String, Sighting>,
+}
+
+/// When this process first saw an instance's current heartbeat. Wall clocks may differ, so silence is also judged by that.
+#[derive(Clone, Copy, Debug)]
+struct Sighting {
+    at: Instant,
+    /// The seconds by which the local clock was ahead of the heartbeat. None: it is the first heartbeat that was seen, which may be of
+    /// a dead instance.
+    skew: Option<i64>,
 }
 
 impl Instances {
-    /// An instance without a sign of life for `timeout` is unhealthy.
-    pub(crate) fn new(mut desc: RingDesc, timeout: Duration) -> Self {
+    /// The ring that follows on this one. An instance without a sign of life for `timeout` is unhealthy.
+    pub(crate) fn updated(&self, mut desc: RingDesc, timeout: Duration, now: i64) -> Self {
         desc.instances
             .retain(|_, instance| instance.state != InstanceState::Left);
-        Self { desc, timeout }
+        let sighting = |instance: &Instance| {
+            self.sighting(instance).unwrap_or_else(|| Sighting {
+                at: Instant::now(),
+                skew: (self.get(&instance.id)).map(|_| now.saturating_sub(instance.heartbeat)),
+            })
+        };
+        let sightings = (desc.instances.iter()).map(|(id, one)| (id.clone(), sighting(one)));
+        Self {
+            sightings: sightings.collect(),
+            desc,
+            timeout,
+        }
+    }
+
+    /// None: this process has not seen that heartbeat.
+    fn sighting(&self, instance: &Instance) -> Option<Sighting> {
+        (self.get(&instance.id)).filter(|seen| seen.heartbeat == instance.heartbeat)?;
+        self.sightings.get(&instance.id).copied()
+    }
+
+    /// For how long this process has seen the instance with that heartbeat.
+    pub(crate) fn unchanged_for(&self, instance: &Instance) -> Duration {
+        (self.sighting(instance)).map_or(Duration::ZERO, |sighting| sighting.at.elapsed())
+    }
+
+    /// The time for an instance's next heartbeat. After its clock was set back, the heartbeat still has to change.
+    pub(crate) fn next_heartbeat(&self, id: &str, now: i64) -> i64 {
+        let last = (self.get(id)).filter(|last| self.unchanged_for(last) >= Duration::from_secs(1));
+        last.map_or(now, |last| now.max(last.heartbeat.saturating_add(1)))
+    }
+
+    /// The seconds by which the local clock is ahead of the median instance. None: no heartbeat has changed of late.
+    pub(crate) fn clock_skew(&self) -> Option<i64> {
+        let recent = (self.sightings.values()).filter(|one| one.at.elapsed() <= self.timeout);
+        let mut skews = Vec::from_iter(recent.filter_map(|sighting| sighting.skew));
+        skews.cold_sort_by_key(|skew| skew.unsigned_abs());
+        skews.get(skews.len() / 2).copied()
     }
 
     /// All of them, by id.
@@ -35,7 +86,10 @@ impl Instances {
 
     /// Whether there was a sign of life of late, whatever the instance is doing.
     pub fn is_alive(&self, instance: &Instance, now: i64) -> bool {
+        let is_recent_change =
+            |one: Sighting| one.skew.is_some() && one.at.elapsed() <= self.timeout;
         instance.is_alive(now, self.timeout)
+            || self.sighting(instance).is_some_and(is_recent_change)
     }
 
     /// Whether the two differ in more than signs of life.
@@ -46,5 +100,38 @@ impl Instances {
                 let key = |one: &Instance| (one.state, one.registered);
                 key(a) == key(b) && (&a.id, &a.address, &a.zone) == (&b.id, &b.address, &b.zone)
             })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use vivace_shards::sim::Sim;
+    use vivace_shards::time::sleep;
+
+    use super::*;
+    use crate::lifecycle::beat;
+
+    #[test]
+    fn a_heartbeat_that_changes_is_alive_whatever_the_local_clock_says() {
+        let run = Sim::new(1).run(|| async {
+            let (timeout, mut ring) = (Duration::from_secs(60), RingDesc::default());
+            let [live, dead] = ["live", "dead"].map(|id| Instance::new(id, id, ""));
+            let is_alive = |all: &Instances, id| all.is_alive(all.get(id).unwrap(), 1180);
+            beat(&mut ring, &live, timeout, 995);
+            beat(&mut ring, &dead, timeout, 995);
+            let first = Instances::default().updated(ring.clone(), timeout, 1175);
+            assert!(!is_alive(&first, "live") && first.clock_skew().is_none());
+            beat(&mut ring, &live, timeout, 1000);
+            let second = first.updated(ring, timeout, 1180);
+            assert!(is_alive(&second, "live") && !is_alive(&second, "dead"));
+            assert_eq!(second.clock_skew(), Some(180));
+            // Its clock was set back.
+            assert_eq!(second.next_heartbeat("live", 700), 700);
+            sleep(timeout + Duration::from_secs(1)).await;
+            assert_eq!(second.next_heartbeat("live", 700), 1001);
+            assert!(!is_alive(&second, "live"));
+            Ok(())
+        });
+        run.unwrap();
     }
 }

@@ -115,3 +115,10 @@ pub const CLEANING: Duration = Duration::from_secs(10);
 
 /// For how long such marks stay in a value that is mirrored to gossip.
 pub const DELETED_KEPT: Duration = Duration::from_secs(3600);
+
+/// A warning is logged when the local clock differs so much from the ring's heartbeats, for so long.
+pub const CLOCK_SKEW: Duration = Duration::from_secs(10);
+pub const CLOCK_SKEW_LASTS: Duration = Duration::from_secs(30);
+
+/// Entries of `memberlist.join_members` that are resolved to find the address to advertise.
+pub const ROUTED_SEEDS: usize = 8;

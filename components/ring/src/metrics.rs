@@ -36,6 +36,14 @@ pub fn gossip_keys(count: usize) {
     keys.set(count as i64);
 }
 
+pub fn clock_skew(seconds: i64) {
+    let skew = gauge(
+        "vivace_clock_skew_seconds",
+        "How far this host's clock is ahead of the live stores' heartbeats: the median, including their delay in the ring.",
+    );
+    skew.set(seconds);
+}
+
 pub fn partitions(ring: &PartitionRing) {
     let counts = gauge_vec(
         "tempo_partition_ring_partitions",
@@ -106,7 +114,11 @@ mod tests {
         for (id, heartbeat) in [("a", 10), ("b", 100), ("c", 100)] {
             lifecycle::beat(&mut ring, &Instance::new(id, id, ""), timeout, heartbeat);
         }
-        instances("live-store", &Instances::new(ring, timeout), 100);
+        instances(
+            "live-store",
+            &Instances::default().updated(ring, timeout, 100),
+            100,
+        );
 
         let text = vivace_shards::metrics::render();
         for line in [

@@ -129,7 +129,13 @@ impl RingSettings {
         (self
             .grpc_address
             .filter(|ip| is_one_host || !ip.is_loopback()))
-        .unwrap_or_else(|| of_interfaces(&ring.instance_interface_names, ring.enable_inet6))
+        .unwrap_or_else(|| {
+            of_interfaces(
+                &ring.instance_interface_names,
+                ring.enable_inet6,
+                &self.memberlist,
+            )
+        })
     }
 
     /// These, with rings that no other process sees.

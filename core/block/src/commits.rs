@@ -4,7 +4,7 @@
 //! spans of all tenants are in blocks: that is the border between blocks and live data. Whoever has both, blocks and commits, of one
 //! moment finds each span in one of them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::BlockMeta;
@@ -72,6 +72,8 @@ pub struct Commits {
     /// By partition: an earlier release may have listed blocks of a section that ends here, and they don't say what they were made of. Before
     /// this is committed nobody can tell whether they count.
     pub unsettled: BTreeMap<u32, u64>,
+    /// Partitions whose block builder has committed blocks to another bucket than this one.
+    pub in_other_bucket: BTreeSet<u32>,
 }
 
 impl Commits {

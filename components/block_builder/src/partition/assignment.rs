@@ -22,10 +22,7 @@ pub fn assigned_partitions(
         valid.dedup();
         return Ok(valid);
     }
-    let number = instance
-        .rsplit_once('-')
-        .and_then(|(_, last)| last.parse::<u32>().ok());
-    let number = number.ok_or_else(|| {
+    let (_, number) = vivace_config::split_ordinal(instance).ok_or_else(|| {
         format!(
             "the block builder {instance:?} has no partitions: its instance ID must end with an ordinal, as in block-builder-0, or be listed in \
              block_builder.assigned_partitions; see block_builder.instance_id"

@@ -123,10 +123,8 @@ fn own_partition(config: &Config, host: &str) -> Option<u32> {
         "" => host,
         own => own,
     };
-    let (_, number) = name
-        .rsplit_once('-')
-        .filter(|_| config.target == "live-store")?;
-    number.parse().ok()
+    let (_, number) = vivace_config::split_ordinal(name)?;
+    (config.target == "live-store").then_some(number)
 }
 
 fn judge(config: &Config, host: &str, topic: &Topic, found: &Inspection) -> Vec<Finding> {

@@ -85,11 +85,9 @@ impl Instance {
         timeout.is_zero() || now.saturating_sub(self.heartbeat) <= timeout.as_secs() as i64
     }
 
-    /// The partition that it owns: the digits behind the last `-` of its id.
+    /// The partition that it owns: the ordinal of its id.
     pub fn partition(&self) -> Option<u32> {
-        let (_, number) = self.id.rsplit_once('-')?;
-        let is_number = number.bytes().all(|byte| byte.is_ascii_digit());
-        number.parse().ok().filter(|_| is_number)
+        vivace_config::split_ordinal(&self.id).map(|(_, ordinal)| ordinal)
     }
 }
 

@@ -297,7 +297,7 @@ fn announced(
                 .bind_addr
                 .first()
                 .is_some_and(|ip| ip.contains(':'));
-            address::of_interfaces(interfaces, prefers_v6)
+            address::of_interfaces(interfaces, prefers_v6, settings)
         }
         address => address
             .trim_matches(['[', ']'])

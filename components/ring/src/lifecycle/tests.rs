@@ -196,10 +196,23 @@ fn who_is_lost_and_comes_back() {
     let mut ring = RingDesc::default();
     let me = registered(&ring, "a:1", 100);
     beat(&mut ring, &me, MINUTE, 100);
-    assert_eq!(forget_silent(&mut ring, MINUTE, 220), [""; 0]);
-    assert_eq!(forget_silent(&mut ring, MINUTE, 221), ["a"]);
+    assert_eq!(
+        forget_silent(&mut ring, MINUTE, 220, |_| Duration::MAX),
+        [""; 0]
+    );
+    assert_eq!(
+        forget_silent(&mut ring, MINUTE, 900, |_| 2 * MINUTE),
+        [""; 0]
+    );
+    assert_eq!(
+        forget_silent(&mut ring, MINUTE, 221, |_| Duration::MAX),
+        ["a"]
+    );
     assert!(!remove(&mut ring, "a", 221));
-    assert_eq!(forget_silent(&mut ring, MINUTE, 1000), [""; 0]);
+    assert_eq!(
+        forget_silent(&mut ring, MINUTE, 1000, |_| Duration::MAX),
+        [""; 0]
+    );
     assert_eq!(beat(&mut ring, &me, MINUTE, 221), HeartbeatOutcome::Nothing);
     assert_eq!(ring.instances["a"].state, InstanceState::Active);
 }
@@ -215,7 +228,7 @@ fn a_process_that_was_paused_does_not_remove_healthy_instances() {
     let mut paused = cluster.clone();
     beat(&mut cluster, &healthy, timeout, 125);
     assert_eq!(
-        forget_silent(&mut paused, timeout, 130),
+        forget_silent(&mut paused, timeout, 130, |_| Duration::MAX),
         ["dead", "healthy"]
     );
     cluster.merge(&paused);

@@ -68,7 +68,8 @@ impl Distributors {
 
     pub async fn follow(&self) {
         let show = |desc| {
-            self.all.set(Arc::new(Instances::new(desc, self.timeout)));
+            self.all
+                .set(Arc::new(self.all().updated(desc, self.timeout, now())));
             self.count();
         };
         self.ring.follow(show).await;
@@ -104,15 +105,16 @@ impl Distributors {
         if !me.is_there {
             return Ok(());
         }
-        let instance = &mut me.instance;
+        let (instance, seen) = (&mut me.instance, self.all());
         let mut found = HeartbeatOutcome::Itself;
         let beat = self.ring.change(|ring| {
             let now = now();
             if instance.registered == 0 {
                 instance.registered = lifecycle::registration(ring, instance, now);
             }
-            found = lifecycle::beat(ring, instance, self.timeout, now);
-            lifecycle::forget_silent(ring, self.timeout, now);
+            let heartbeat = seen.next_heartbeat(&instance.id, now);
+            found = lifecycle::beat(ring, instance, self.timeout, heartbeat);
+            lifecycle::forget_silent(ring, self.timeout, now, |one| seen.unchanged_for(one));
             Ok(Some(()))
         });
         beat.await?;

@@ -98,12 +98,17 @@ impl Shared {
         let Some(instance) = &me.instance else {
             return Ok(());
         };
-        let alive = self.heartbeat_timeout;
+        let (alive, seen) = (self.heartbeat_timeout, self.live_stores());
         let (mut found, mut lost) = (HeartbeatOutcome::Itself, Vec::new());
         let beat = self.instances.change(|ring| {
             let now = now();
-            found = lifecycle::beat(ring, instance, alive, now);
-            lost = lifecycle::forget_silent(ring, alive, now);
+            found = lifecycle::beat(
+                ring,
+                instance,
+                alive,
+                seen.next_heartbeat(&instance.id, now),
+            );
+            lost = lifecycle::forget_silent(ring, alive, now, |one| seen.unchanged_for(one));
             let is_written = !matches!(found, HeartbeatOutcome::Taken { .. }) || !lost.is_empty();
             Ok(is_written.then_some(()))
         });

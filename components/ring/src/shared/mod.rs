@@ -10,6 +10,7 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 use vivace_limits::Backoff;
 use vivace_shards::SharedThrottle;
+use vivace_shards::time::Instant;
 
 use crate::desc::{Desc as _, History, PartitionRingDesc, PartitionState, RingDesc};
 use crate::error::Error;
@@ -17,7 +18,7 @@ use crate::gossip::{Gossip, Member};
 use crate::instances::Instances;
 use crate::keyed::Keyed;
 use crate::lifecycle::{self, PartitionChangeError, Rules};
-use crate::limits::{MAX_BACKOFF, READ_PAUSE, ROUTING_DELAY_SECONDS};
+use crate::limits::{CLOCK_SKEW, CLOCK_SKEW_LASTS, MAX_BACKOFF, READ_PAUSE, ROUTING_DELAY_SECONDS};
 use crate::metrics;
 use crate::partition_ring::PartitionRing;
 use crate::routing::RoutingSnapshot;
@@ -49,6 +50,8 @@ pub struct Shared {
     me: Mutex<Me>,
     trouble: SharedThrottle,
     taken: SharedThrottle,
+    skewed_since: Watched<Option<Instant>>,
+    skew_warnings: SharedThrottle,
 }
 
 impl Shared {
@@ -82,6 +85,8 @@ impl Shared {
             me: Mutex::default(),
             trouble: SharedThrottle::per_minute(1),
             taken: SharedThrottle::per_minute(1),
+            skewed_since: Watched::default(),
+            skew_warnings: SharedThrottle::per_minute(1),
             world: world.clone(),
         });
         let [one, two, three, four, five, six] = std::array::from_fn(|_| Arc::clone(&shared));
@@ -188,12 +193,32 @@ impl Shared {
     }
 
     fn show_instances(&self, desc: RingDesc) {
-        let instances = Instances::new(desc, self.heartbeat_timeout);
+        let instances = (self.live_stores()).updated(desc, self.heartbeat_timeout, now());
+        self.report_clock_skew(instances.clock_skew().unwrap_or(0));
         metrics::instances(RingDesc::KEY, &instances, now());
         let is_same = instances.is_same(&self.live_stores());
         self.live_stores.set(Arc::new(instances));
         if !is_same {
             self.tell_change();
+        }
+    }
+
+    fn report_clock_skew(&self, seconds: i64) {
+        metrics::clock_skew(seconds);
+        // One heartbeat can be late for other reasons, such as a network partition that has just healed.
+        let since = match seconds.unsigned_abs() >= CLOCK_SKEW.as_secs() {
+            true => self.skewed_since.get().or_else(|| Some(Instant::now())),
+            false => None,
+        };
+        self.skewed_since.set(since);
+        if since.is_some_and(|since| since.elapsed() >= CLOCK_SKEW_LASTS) {
+            self.skew_warnings.log(|suppressed| {
+                tracing::warn!(
+                    ahead_seconds = seconds,
+                    suppressed,
+                    "this host's clock differs from the heartbeats of the live stores; check NTP: with a clock that is behind, queries miss the newest spans"
+                );
+            });
         }
     }
 

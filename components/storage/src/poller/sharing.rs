@@ -126,7 +126,7 @@ impl Poller {
         tenants: &[String],
         mut recorded: BTreeMap<String, TenantListing>,
     ) {
-        if commits.commits.unknown {
+        if commits.commits.unknown || !commits.commits.in_other_bucket.is_empty() {
             return;
         }
         // Kafka was lost, or its log has changed, while the poll ran.

@@ -149,8 +149,7 @@ impl Cluster {
             return Ok(0);
         }
         let id = &self.instance.id;
-        let number = id.rsplit_once('-').and_then(|(_, last)| last.parse().ok());
-        number.ok_or_else(|| {
+        self.instance.partition().ok_or_else(|| {
             format!("the live store {id:?} has no partition: its instance ID must end with an ordinal, as in live-store-zone-a-0; see live_store.ring.instance_id").into()
         })
     }
@@ -158,7 +157,7 @@ impl Cluster {
     /// The consumer group of a live store: its name without the number, so that each zone is one. Each replica is a zone.
     pub fn live_store_group(&self) -> &str {
         let id = &self.instance.id;
-        let parts = id.rsplit_once('-').filter(|_| !self.is_replica);
+        let parts = vivace_config::split_ordinal(id).filter(|_| !self.is_replica);
         parts.map_or(id, |(group, _)| group)
     }
 

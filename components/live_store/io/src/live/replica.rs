@@ -125,6 +125,11 @@ impl Replicated {
             let replica = supervisor.first_replica().await?;
             routing::restore(&supervisor.deps, &replica.partition).await?;
             tasks.push(catch_up(&supervisor, &replica));
+            let (deps, partitions) = (supervisor.deps.clone(), replica.partition.topic.partitions);
+            tasks.push(spawn(
+                Class::Background,
+                routing::report_writes_outside_ring(deps, partitions),
+            ));
             tasks.push(spawn(Class::Ingest, supervisor.run(replica)));
         }
         let own = served.clone();

@@ -62,10 +62,10 @@ pub fn ordinal(config: &Config, host: &str) -> Result<u32, BoxError> {
     } else {
         &own.instance_id
     };
-    // A host name may be fully qualified.
+    // The domain does not count, even if it ends with a number, as a namespace may.
     let name = id.split('.').next().unwrap_or(id);
     let replicas = own.replicas;
-    match name.rsplit_once('-').and_then(|(_, last)| last.parse().ok()) {
+    match vivace_config::split_ordinal(name).map(|(_, ordinal)| ordinal) {
         Some(ordinal) if ordinal < replicas => Ok(ordinal),
         Some(ordinal) => Err(format!(
             "the sampler {id:?} has the ordinal {ordinal}, but adaptive_traces.replicas is {replicas}: raise it, or set adaptive_traces.instance_id"
