@@ -1,7 +1,7 @@
 //! What a live store has left out, for the shards that mark its answers as partial.
 
 use std::collections::{HashMap, VecDeque};
-use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use prometheus::IntCounterVec;
@@ -32,6 +32,7 @@ pub fn lagged_requests() -> IntCounterVec {
 #[derive(Debug, Default)]
 pub struct Shortfalls {
     lags: AtomicU64,
+    is_healthy: AtomicBool,
     skipped: Mutex<Skipped>,
 }
 
@@ -53,6 +54,15 @@ struct OfTenant {
 }
 
 impl Shortfalls {
+    /// Whether the live store is part of a replica that is ready, and has been reaching both Kafka and the bucket for a while.
+    pub fn is_healthy(&self) -> bool {
+        self.is_healthy.load(SeqCst)
+    }
+
+    pub fn set_healthy(&self, is_healthy: bool) {
+        self.is_healthy.store(is_healthy, SeqCst);
+    }
+
     /// With `fail_on_high_lag: false`, a query has gone on without records that it asked for.
     pub fn lagged(&self) {
         self.lags.fetch_add(1, SeqCst);

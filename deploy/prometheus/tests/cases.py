@@ -273,6 +273,11 @@ CASES = {
         ),
         quiet("a process that serves no queries", "tempodb_blocklist_poll_duration_seconds_count 0x60", OLD),
     ),
+    "VivaceKafkaLeaderUnconfirmed": gauge('vivace_kafka_unconfirmed_leaders{topic="vivace"}', 1, 0, 5, A),
+    "VivaceQuerierEjected": [
+        fires(20, "", "a querier stays away", "vivace_query_frontend_querier_ejections_total 0x9 1+1x20 21x29", resolves=40),
+        quiet("one ejection", "vivace_query_frontend_querier_ejections_total 0x9 1x50"),
+    ],
     "VivaceCacheErrors": with_tempo(
         fires(17, "", "the cache is down", 'tempodb_cache_requests_total{outcome="skipped"} 0+60x60', 'tempodb_cache_requests_total{outcome="hit"} 9x60'),
         quiet("a cold cache", 'tempodb_cache_requests_total{outcome="error"} 0x60', 'tempodb_cache_requests_total{outcome="miss"} 0+60x60'),
@@ -429,6 +434,9 @@ CASES = {
         fires(20, A, "a crash loop", "process_start_time_seconds 0x9 600x4 900x4 1200x40", resolves=45),
         quiet("an upgrade and its rollback", "process_start_time_seconds 0x9 600x4 900x45"),
     ),
+    "VivaceWritesOutsideRing": gauge("vivace_live_store_partitions_written_outside_ring", 1, 0, 5, ""),
+    "VivaceReplicaUnready": gauge("vivace_replica_unready", 1, 0, 5, A),
+    "VivaceClockSkew": gauge("vivace_clock_skew_seconds", -180, 2, 10, A),
     "VivaceRingIncomplete": [
         fires(20, "", "a querier is cut off", *LIVE_STORES, RING("a", "2x60"), RING("querier", "2x9 0x19 2x30"), resolves=30),
         quiet("a querier starts", *LIVE_STORES, RING("a", "2x60"), RING("querier", "_x9 0 1 2x48")),

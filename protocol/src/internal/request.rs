@@ -47,6 +47,8 @@ pub enum Request {
     },
     /// Announce the [`PROTOCOL_LEVEL`]. Releases of level 0 refuse this.
     Level,
+    /// Like `Level`, but it fails unless the peer is a healthy replica. Releases up to 0.5 refuse this.
+    Health,
     /// Run a job on whole traces of live data.
     RunLiveTraces {
         job: Arc<QueryJob>,

@@ -98,8 +98,14 @@ impl QueryService {
                 request => request,
             };
             let timer = match &request {
-                // It is no query, and is not counted.
-                Request::Level => return level().map_err(|error| peer_status(&error)),
+                Request::Health if !inner.shortfalls.is_healthy() => {
+                    let error = TraceSourceError::Unavailable("this is no healthy replica".into());
+                    return Err(peer_status(&error));
+                }
+                // These are no queries, and are not counted.
+                Request::Level | Request::Health => {
+                    return level().map_err(|error| peer_status(&error));
+                }
                 Request::Run { job, .. } => metrics.begin(QueryOperation::of(job)),
                 Request::Find { .. } => metrics.begin(QueryOperation::TraceById),
                 Request::RunLive { job, .. } | Request::RunLiveTraces { job, .. } => {
@@ -140,6 +146,7 @@ impl Inner {
     ) -> Result<Bytes, TraceSourceError> {
         let (caller, live, trace) = match &request {
             Request::Level
+            | Request::Health
             | Request::WithHidden { .. }
             | Request::KeepHidden { .. }
             | Request::Run { .. }
@@ -186,7 +193,7 @@ impl Inner {
         timer: &RequestTimer<'_>,
     ) -> Result<Bytes, TraceSourceError> {
         Ok(match request {
-            Request::Level => level()?,
+            Request::Level | Request::Health => level()?,
             Request::WithHidden { .. } | Request::KeepHidden { .. } => {
                 return Err(TraceSourceError::Failed(
                     "internal error: nested request".into(),

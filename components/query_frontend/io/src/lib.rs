@@ -12,7 +12,7 @@ mod tests;
 mod timeout;
 mod traces;
 
-pub use cluster::{Connections, Joined, LiveStores};
+pub use cluster::{Connections, Joined, LiveStores, ReplicaHealth, report_peers};
 pub use deferred::DeferredSources;
 pub use frontend::{FrontendDeps, connect, frontend};
 pub use queries::{ShardQueries, WholeTraceLimits, Workers};

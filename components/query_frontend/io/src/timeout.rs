@@ -42,6 +42,11 @@ impl JobTimeout {
         }
     }
 
+    /// None: there is no timeout.
+    pub fn third(self) -> Option<Duration> {
+        (!self.bound.is_zero()).then(|| self.bound / 3)
+    }
+
     /// A job that takes too long is dropped, which stops it wherever it runs.
     pub async fn bound<T>(
         self,

@@ -278,7 +278,11 @@ impl TraceSource for Traces {
                         caller: caller.clone(),
                         lookup: lookup.clone(),
                     })?;
-                    match self.timeout.bound(queriers.ask(&request)).await {
+                    match self
+                        .timeout
+                        .bound(queriers.ask(&request, self.timeout))
+                        .await
+                    {
                         Ok((answer, gaps)) => {
                             let found = wire::decode_gathered(&answer)?;
                             sink.take(Origin::Stored, fragments(found.batches, lookup.trace_id))

@@ -147,6 +147,12 @@ impl Redactions {
         Ok(found.filter(|one| !one.traces.is_empty()).cloned())
     }
 
+    /// The time since the copy was read from the bucket. Zero if there is none yet, or all redactions begin in this process.
+    pub fn age(&self) -> Duration {
+        let until = self.state().known.as_ref().and_then(|known| known.until);
+        until.map_or(Duration::ZERO, |until| (Instant::now() + VALID_FOR) - until)
+    }
+
     pub fn all(&self) -> ByTenant {
         self.last(|document| document.pending.clone())
     }

@@ -47,8 +47,7 @@ pub fn housekeeping(
             limits.reload(stop).await
         }));
         tasks.push(spawn(Class::Background, vivace_tenants::watch_departures()));
-        let gauges = query_frontend::report_peers(shard.target, cluster.cloned());
-        tasks.push(spawn(Class::Background, gauges));
+        tasks.extend(query_frontend::start_peer_gauges(shard.target, cluster));
     }
     shard.set(Module::Overrides, State::Running);
     RunningModule::holding(Module::Overrides, tasks)

@@ -35,6 +35,7 @@ pub struct Books {
     /// Answers that were refused or partial, and those that were whole.
     pub refused: Cell<usize>,
     pub whole: Cell<usize>,
+    pub last_refusal: RefCell<String>,
     /// Traces that Kafka has lost: they need not be found.
     excused: RefCell<BTreeSet<String>>,
 }
@@ -315,7 +316,10 @@ pub async fn read(books: Rc<Books>, stop: Signal) -> std::result::Result<(), Box
         let question = questions[rand::below(3) as usize];
         let heard = match books.question(question).await? {
             Ok(_) => &books.whole,
-            Err(_) => &books.refused,
+            Err(why) => {
+                books.last_refusal.replace(why);
+                &books.refused
+            }
         };
         heard.set(heard.get() + 1);
     }

@@ -45,6 +45,9 @@ pub fn is_replayed() -> bool {
 pub struct Member {
     pub name: String,
     pub process: ProcessId,
+    /// The cluster's topic and bucket, over routes that only this process uses.
+    pub topic: SimTopic,
+    pub bucket: SimStore,
     config: RefCell<String>,
     stop: Rc<RefCell<Option<Signal>>>,
     /// Shards that have ended, and why if that was no wish.
@@ -150,6 +153,7 @@ impl Cluster {
         };
         let member = |(number, (name, target)): (usize, (String, &'static str))| {
             let process = sim.add_process(&name, shards);
+            let (topic, bucket) = (topic.with_own_route(), bucket.with_own_route());
             sim.durable(process, || topic.clone());
             sim.durable(process, || bucket.clone());
             sim.durable(process, || rings.clone());
@@ -157,6 +161,8 @@ impl Cluster {
                 config: RefCell::new(config(&name, target, number as u16, partitions)),
                 name,
                 process,
+                topic,
+                bucket,
                 stop: Rc::default(),
                 ended: Rc::default(),
                 is_down: Cell::new(true),
@@ -184,13 +190,16 @@ impl Cluster {
     pub fn member(&self, name: &str, target: &str, number: u16) -> Member {
         let process = self.sim.add_process(name, self.size.shards);
         let rings = self.sim.durable(self.twin.process, SimRings::default);
-        self.sim.durable(process, || self.topic.clone());
-        self.sim.durable(process, || self.bucket.clone());
+        let (topic, bucket) = (self.topic.with_own_route(), self.bucket.with_own_route());
+        self.sim.durable(process, || topic.clone());
+        self.sim.durable(process, || bucket.clone());
         self.sim.durable(process, || SimRings::clone(&rings));
         Member {
             config: RefCell::new(config(name, target, number, self.size.partitions)),
             name: name.to_owned(),
             process,
+            topic,
+            bucket,
             stop: Rc::default(),
             ended: Rc::default(),
             is_down: Cell::new(true),
@@ -405,7 +414,7 @@ impl Cluster {
     }
 
     /// The same without a client that reads.
-    fn under_writes(&self, work: impl FnOnce() -> Result) -> Result {
+    pub fn under_writes(&self, work: impl FnOnce() -> Result) -> Result {
         let stop = Signal::new();
         let (books, requests, told) = (
             Rc::clone(&self.books),
@@ -481,6 +490,11 @@ impl Cluster {
         let ledger = self.books.ledger.borrow();
         let sent: usize = ledger.sent.values().map(|spans| spans.len()).sum();
         sent - ledger.acknowledged_spans()
+    }
+
+    /// The last answer under trouble that was refused or partial.
+    pub fn last_refusal(&self) -> String {
+        self.books.last_refusal.borrow().clone()
     }
 
     /// Answers under trouble: those that were whole, and the others.

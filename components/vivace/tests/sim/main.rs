@@ -13,6 +13,7 @@ mod flush_crashes;
 #[path = "../common/load.rs"]
 mod load;
 mod month;
+mod partial_failures;
 mod progress;
 mod replicas;
 mod sampling;

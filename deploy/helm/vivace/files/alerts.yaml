@@ -332,6 +332,22 @@ groups:
           summary: "{{ $labels.instance }} has not completed a blocklist poll for 15 minutes."
           description: Queries fail once the blocklist is older than the spans that live stores keep.
           runbook: docs/operate/troubleshooting.md#vivaceblockliststale
+      - alert: VivaceKafkaLeaderUnconfirmed
+        expr: max by (cluster, namespace, job, instance) (vivace_kafka_unconfirmed_leaders) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot confirm the leader of a Kafka partition."
+          description: Its query results are partial. Its log names the brokers that it does not reach.
+          runbook: docs/operate/troubleshooting.md#vivacekafkaleaderunconfirmed
+      - alert: VivaceQuerierEjected
+        expr: sum by (cluster, namespace) (increase(vivace_query_frontend_querier_ejections_total[5m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Query frontends keep ejecting a querier whose requests others have to answer.
+          description: The query frontend's log names it. Check its network and its access to the bucket.
+          runbook: docs/operate/troubleshooting.md#vivacequerierejected
       - alert: VivaceCacheErrors
         expr: |
           sum by (cluster, namespace) (rate(tempodb_cache_requests_total{outcome=~"error|skipped|damaged"}[5m]))
@@ -656,6 +672,30 @@ groups:
           summary: A process sees only {{ $value }} live stores in the ring, although more are running.
           description: Members are cut off from each other, or two live stores have the same ID.
           runbook: docs/operate/troubleshooting.md#vivaceringincomplete
+      - alert: VivaceWritesOutsideRing
+        expr: max by (cluster, namespace) (vivace_live_store_partitions_written_outside_ring) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Kafka partitions get records although a live store's ring lacks them.
+          description: Some hosts have a ring of their own, so retried exports can count twice.
+          runbook: docs/operate/troubleshooting.md#vivacewritesoutsidering
+      - alert: VivaceReplicaUnready
+        expr: max by (cluster, namespace, job, instance) (vivace_replica_unready) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is not ready, because it has lost Kafka or the bucket."
+          description: The other replicas serve its share. Its /ready names the dependency.
+          runbook: docs/operate/troubleshooting.md#vivacereplicaunready
+      - alert: VivaceClockSkew
+        expr: max by (cluster, namespace, job, instance) (abs(vivace_clock_skew_seconds)) >= 10
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The clock of {{ $labels.instance }} differs from those of the live stores by {{ $value }} s.
+          description: With a clock that is behind, queries miss the newest spans. Check NTP.
+          runbook: docs/operate/troubleshooting.md#vivaceclockskew
       - alert: VivaceOverridesInvalid
         expr: |
           min by (cluster, namespace) (tempo_runtime_config_last_reload_successful) == 0

@@ -26,6 +26,7 @@ const LIST_LIVE_PAGE: u8 = 9;
 const GATHER_LIVE_PAGE: u8 = 10;
 const WITH_HIDDEN: u8 = 11;
 const KEEP_HIDDEN: u8 = 12;
+const HEALTH: u8 = 13;
 
 #[derive(Archive, Serialize)]
 struct LiveForm {
@@ -151,6 +152,7 @@ pub fn encode_request(request: &Request) -> Result<Bytes, WireError> {
             encode_with(&[], &(tenant.to_string(), traces), &[KEEP_HIDDEN])
         }
         Request::Level => encode_with(&[], &(), &[LEVEL]),
+        Request::Health => encode_with(&[], &(), &[HEALTH]),
         Request::RunLiveTraces { job, live, traces } => {
             let traces = match traces {
                 LiveTraces::EndingIn(offsets) => {
@@ -263,6 +265,7 @@ pub fn decode_request(message: &Bytes) -> Result<Request, WireError> {
             }
         }
         LEVEL => Request::Level,
+        HEALTH => Request::Health,
         RUN_LIVE_TRACES => {
             let form: &rkyv::Archived<(JobForm, LiveForm, LiveTracesForm)> = form_of(&form)?;
             let traces = match &form.2 {

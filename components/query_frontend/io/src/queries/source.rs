@@ -202,7 +202,9 @@ impl Inner {
             .as_ref()
             .map(|requests| requests.begin(QueryOperation::of(job)));
         let querier = &self.querier;
-        let run = self.workers.run(querier, job, source.clone(), &self.build);
+        let run = self
+            .workers
+            .run(querier, job, source.clone(), &self.build, self.timeout);
         let answer = self.timeout.bound_in_turn(querier, Some(&source), run);
         let answer = answer.await;
         if let Some(timer) = timer {

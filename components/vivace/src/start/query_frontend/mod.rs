@@ -1,21 +1,19 @@
 //! Connects a shard's query frontend to its workers.
 
-mod peer_gauges;
-
 use std::rc::Rc;
 use std::sync::Arc;
 
 use vivace_messages::Message;
 use vivace_querier::Querier;
 use vivace_query_frontend_io::{
-    Connections, DeferredSources, FrontendDeps, LiveStores, ShardQueries, Workers,
+    Connections, DeferredSources, FrontendDeps, LiveStores, ReplicaHealth, ShardQueries, Workers,
+    report_peers,
 };
 use vivace_sampler_io::SamplerClient;
 use vivace_shards::peer::Peers;
-use vivace_shards::{BoxError, Class};
+use vivace_shards::{BoxError, Class, Task, spawn};
 
-pub use self::peer_gauges::report_peers;
-use super::{Shard, Store};
+use super::{RunningModule, Shard, Store};
 use crate::cluster::Cluster;
 use crate::modules::{Module, State};
 use crate::target::Target;
@@ -63,4 +61,43 @@ pub fn cluster_workers(
     let queriers = (shard.target == Target::QueryFrontend)
         .then(|| (Arc::clone(&cluster.queriers), connections));
     Ok(Workers::of_cluster(live_stores, shards, queriers))
+}
+
+/// Starts the gauges of queriers and live stores, in the targets that have them.
+pub fn start_peer_gauges(target: Target, cluster: Option<&Cluster>) -> Option<Task<()>> {
+    let own_queriers = match target {
+        Target::All | Target::Replica => Some(1),
+        Target::QueryFrontend => Some(0),
+        Target::Querier => None,
+        _ => return None,
+    };
+    let peers = match cluster {
+        Some(cluster) => Some((cluster.rings().ok()?.clone(), Arc::clone(&cluster.queriers))),
+        None => None,
+    };
+    Some(spawn(Class::Background, report_peers(own_queriers, peers)))
+}
+
+/// Takes a replica out of service while it lacks Kafka or the bucket, and the others do not.
+pub fn start_replica_health(
+    shard: &Shard,
+    cluster: &Cluster,
+    store: &Store,
+) -> Result<RunningModule, BoxError> {
+    let health = ReplicaHealth {
+        kafka: cluster.kafka()?.clone(),
+        redactions: Arc::clone(&store.redactions),
+        rings: cluster.rings()?.clone(),
+        own_id: cluster.instance().id.clone(),
+        connections: Connections::new(Class::Ingest, cluster.clients.live_stores.clone()),
+        shortfalls: Arc::clone(&cluster.shortfalls),
+    };
+    let [read, written] = [(); 2].map(|()| Arc::clone(&shard.modules));
+    let set_unready = move |cause: Option<&str>| match cause {
+        Some(cause) => written.lacks(Module::QueryFrontend, cause),
+        None => written.lacks_nothing(Module::QueryFrontend),
+    };
+    let watching = health.run(move || read.readiness().is_ok(), set_unready);
+    let task = spawn(Class::Ingest, watching);
+    Ok(RunningModule::holding(Module::QueryFrontend, task))
 }

@@ -9,7 +9,7 @@ pub mod probe;
 use std::rc::Rc;
 use std::time::Duration;
 
-use vivace_kafka::sim::{SimTopic, SimTopics};
+use vivace_kafka::sim::{Route, SimTopic, SimTopics};
 use vivace_shards::shutdown::Signal;
 use vivace_shards::sim::ProcessId;
 use vivace_storage::sim::{Conditions, Quirks};
@@ -236,6 +236,43 @@ fn a_replica_is_paused() -> Result {
         })?;
         assert_ne!(replicas.builder(), Some(LEADER));
         replicas.verify_all()
+    })
+}
+
+#[test]
+fn a_replica_without_kafka_or_the_bucket_is_not_ready_unless_another_has_lost_one_too() -> Result {
+    for_seeds(1, |replicas| {
+        let (world, cluster) = (&replicas.world, &replicas.world.cluster);
+        let readiness =
+            |number| world.call(async move { Ok(probe::get(http_port(number), "/ready").await) });
+        let (impaired, other) = (replicas.member(2), replicas.member(0));
+        for dependency in ["the bucket", "Kafka"] {
+            world.go_on(45 * SECOND)?;
+            match dependency {
+                "Kafka" => {
+                    (impaired.topic).set_route(Route::CutUntil(cluster.sim.now() + 3 * MINUTE))
+                }
+                _ => impaired.bucket.set_cut(true),
+            }
+            world.go_on(30 * SECOND)?;
+            let (status, text) = readiness(2)?;
+            assert!(
+                status == 503 && text.contains(dependency),
+                "{status} {text}"
+            );
+            replicas.probed(|| world.go_on(15 * SECOND))?;
+            assert_eq!(replicas.probe.failures.take(), []);
+
+            other.bucket.set_cut(true);
+            world.go_on(30 * SECOND)?;
+            for number in 0..3 {
+                assert_eq!(readiness(number)?.0, 200, "{dependency}: replica {number}");
+            }
+            other.bucket.set_cut(false);
+            impaired.bucket.set_cut(false);
+            impaired.topic.set_route(Route::ToAll);
+        }
+        Ok(())
     })
 }
 

@@ -43,6 +43,7 @@ fn requests() -> Vec<(&'static str, Request)> {
     };
     vec![
         ("request-level", Request::Level),
+        ("request-health", Request::Health),
         (
             "request-with-hidden",
             Request::WithHidden {

@@ -67,6 +67,11 @@ impl Ends {
         ends
     }
 
+    /// Why the partition's end offset may be outdated. To be asked before [`Ends::of`].
+    pub fn unconfirmed_leader(&self, partition: u32) -> Option<String> {
+        self.kafka.unconfirmed_leader(partition)
+    }
+
     /// Whether all records of a partition before `end` are older than `age`.
     pub async fn is_idle(&self, partition: u32, end: u64, age: Duration) -> Result<bool, String> {
         if self.idle.borrow().get(&partition) == Some(&end) {

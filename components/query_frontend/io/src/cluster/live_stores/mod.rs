@@ -16,7 +16,7 @@ use vivace_block::Commits;
 use vivace_boxed::boxed;
 use vivace_config::Config;
 use vivace_kafka::Kafka;
-use vivace_messages::peer_error::remote_error;
+use vivace_messages::peer_error::{is_interrupted, is_stopping, remote_error};
 use vivace_model::TraceId;
 use vivace_protocol::internal::{Gap, Gaps, LiveData, Request, wire};
 use vivace_protocol::trace::Fragment;
@@ -25,6 +25,7 @@ use vivace_query_frontend::{Coverage, RecordExtent, TraceSourceError};
 use vivace_ring::{PartitionState, Rings};
 use vivace_shards::dns::host_of;
 use vivace_shards::time::{Instant, sleep, timeout, unix_nanos};
+use vivace_shards::{Class, Task, shard_id, spawn};
 use vivace_storage::Blocklist;
 
 use self::ends::Ends;
@@ -60,6 +61,17 @@ struct Inner {
     hedging_delay: Duration,
     /// When a query has last waited for a new blocklist in vain.
     waited_in_vain: Cell<Option<Instant>>,
+    _watching_leaders: Option<Task<()>>,
+}
+
+/// Has the leaders of the ring's partitions checked.
+async fn watch_leaders(kafka: Kafka, rings: Rings) {
+    let mut changes = rings.changes();
+    loop {
+        let ring = rings.partitions();
+        kafka.watch_leaders(&Vec::from_iter(ring.partitions().map(|(number, _)| number)));
+        changes.next().await;
+    }
 }
 
 impl LiveStores {
@@ -71,6 +83,10 @@ impl LiveStores {
         config: &Config,
     ) -> Self {
         let ring = &config.querier.partition_ring;
+        // From the start: a broker that has never responded raises no doubt about a leader.
+        let watching = kafka.clone().filter(|_| shard_id() == 0);
+        let watching =
+            watching.map(|kafka| spawn(Class::Background, watch_leaders(kafka, rings.clone())));
         Self(Rc::new(Inner {
             ends: kafka.map(Ends::new),
             rings,
@@ -79,6 +95,7 @@ impl LiveStores {
             preferred_zone: ring.preferred_zone.clone(),
             hedging_delay: ring.hedging_delay.as_std(),
             waited_in_vain: Cell::new(None),
+            _watching_leaders: watching,
         }))
     }
 
@@ -98,6 +115,11 @@ impl LiveStores {
             true => Err("Kafka was unavailable when the blocklist was polled".to_owned()),
             false => {
                 let partitions = coverage.partitions(ring.as_ref());
+                for &partition in &partitions {
+                    if let Some(cause) = of_kafka.unconfirmed_leader(partition) {
+                        coverage.lacks_one(Gap::Partition(partition), &cause)?;
+                    }
+                }
                 of_kafka.of(&partitions, coverage.need).await
             }
         };
@@ -261,12 +283,16 @@ impl LiveStores {
         request: &Request,
     ) -> Result<(Bytes, Gaps), TraceSourceError> {
         let message = PeerRequest::new(request)?;
-        let mut owners = self.owners(partition)?.into_iter();
+        let owners = self.owners(partition)?;
+        let mut owners = owners.iter();
         let mut asked = FuturesUnordered::new();
         let mut last = None;
         loop {
             match owners.next() {
-                Some(owner) => asked.push(self.0.ask_one(owner, &message)),
+                Some(owner) => {
+                    let is_last = owners.as_slice().is_empty();
+                    asked.push(self.0.connections.ask_live_store(owner, &message, is_last));
+                }
                 None if asked.is_empty() => {
                     return Err(last.unwrap_or_else(|| nobody(partition)));
                 }
@@ -345,25 +371,31 @@ impl LiveStores {
     }
 }
 
-impl Inner {
-    async fn ask_one(
+impl Connections {
+    /// `may_repeat`: the live store is asked again if it closes the connection, as it does when other clients have cancelled too many
+    /// requests.
+    pub(super) async fn ask_live_store(
         &self,
-        owner: String,
+        live_store: &str,
         message: &PeerRequest,
+        may_repeat: bool,
     ) -> Result<(Bytes, Gaps), TraceSourceError> {
-        let addresses = match owner.parse() {
+        let addresses = match live_store.parse() {
             Ok(address) => vec![address],
-            Err(_) => addresses_of(&owner)
+            Err(_) => addresses_of(live_store)
                 .await
                 .map_err(TraceSourceError::Unavailable)?,
         };
         let address = addresses.first().ok_or_else(|| {
-            TraceSourceError::Unavailable(format!("live store {owner} resolves to no address"))
+            TraceSourceError::Unavailable(format!("live store {live_store} resolves to no address"))
         })?;
-        let answer = self
-            .connections
-            .ask(*address, Some(host_of(&owner)), message)
-            .await;
+        let ask = || self.ask(*address, Some(host_of(live_store)), message);
+        let answer = match ask().await {
+            Err(error) if may_repeat && is_interrupted(&error) && !is_stopping(&error) => {
+                ask().await
+            }
+            answer => answer,
+        };
         answer.map_err(remote_error)
     }
 }

@@ -1,0 +1,443 @@
+//! Sends a query frontend's requests to its queriers, with failover and one hedge for each request.
+
+use std::cell::{Cell, RefCell};
+use std::net::SocketAddr;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::{Either, select};
+use vivace_boxed::boxed;
+use vivace_messages::peer_error::{is_interrupted, is_of_other_release, is_stopping, remote_error};
+use vivace_protocol::internal::Gaps;
+use vivace_querier::Error;
+use vivace_query_frontend::TraceSourceError;
+use vivace_shards::peer::RemoteError;
+use vivace_shards::time::{Instant, sleep, timeout};
+
+use super::hedging::{Hedge, Hedging};
+use crate::cluster::{Connections, Joined, PeerRequest};
+use crate::timeout::JobTimeout;
+
+/// Queriers that are tried for a request.
+const QUERIERS_TRIED: usize = 4;
+/// How long a job waits for the first querier, and how often it looks. Queriers call every 3 s.
+const QUERIER_WAIT: Duration = Duration::from_secs(7);
+const QUERIER_STEP: Duration = Duration::from_millis(50);
+/// Before a request goes to the same querier again. The socket of one that is dying accepts connections for a moment.
+const SAME_QUERIER_BACKOFF: Duration = Duration::from_millis(500);
+
+/// A request is hedged after this time, or after a third of its timeout if that is less.
+const HEDGE_DELAY: Duration = Duration::from_secs(2);
+
+type Answer = Result<(Bytes, Gaps), TraceSourceError>;
+
+pub(crate) struct Queriers {
+    joined: Arc<Joined>,
+    connections: Connections,
+    hedging: Hedging,
+}
+
+/// What the first attempt of a request shares with its hedge.
+struct Call<'m> {
+    message: &'m PeerRequest,
+    tried: RefCell<Vec<SocketAddr>>,
+    /// A request is repeated only once after a broken connection, since it may be what has crashed the querier.
+    was_interrupted: Cell<bool>,
+    /// A running hedge counts as that repeat.
+    is_hedged: Cell<bool>,
+}
+
+impl Queriers {
+    pub fn new(joined: Arc<Joined>, connections: Connections) -> Self {
+        Self {
+            joined,
+            connections,
+            hedging: Hedging::default(),
+        }
+    }
+
+    pub fn count(&self) -> usize {
+        self.joined.now().len()
+    }
+
+    /// Asks the next querier, and a second one if that is slow or unavailable. The first attempt goes on meanwhile, so a needless
+    /// hedge fails nothing. The caller applies `job_timeout` to the whole.
+    #[boxed]
+    pub async fn ask(&self, message: &PeerRequest, job_timeout: JobTimeout) -> Answer {
+        let call = Call {
+            message,
+            tried: RefCell::default(),
+            was_interrupted: Cell::new(false),
+            is_hedged: Cell::new(false),
+        };
+        let first_querier = Cell::new(None);
+        let mut first = pin!(self.attempt(&call, &first_querier));
+        let mut delay = job_timeout
+            .third()
+            .map_or(HEDGE_DELAY, |third| third.min(HEDGE_DELAY));
+        let (hedge, failure) = loop {
+            let failure = match timeout(delay, &mut first).await {
+                Ok(Err(error @ TraceSourceError::Unavailable(_)))
+                    if !call.was_interrupted.get() =>
+                {
+                    Some(error)
+                }
+                Ok(answer) => return answer,
+                Err(_) => None,
+            };
+            match (self.begin_hedge(&call, first_querier.get()), failure) {
+                (Some(hedge), failure) => break (hedge, failure),
+                (None, Some(error)) => return Err(error),
+                (None, None) => delay = QUERIER_STEP,
+            }
+        };
+        call.is_hedged.set(true);
+        let second = pin!(async {
+            let answer = self.attempt(&call, &Cell::new(None)).await;
+            call.is_hedged.set(false);
+            if let (Ok(_), Some(loser)) = (&answer, first_querier.get()) {
+                hedge.won(loser);
+            }
+            answer
+        });
+        let (failure, second) = match failure {
+            Some(failure) => (failure, second),
+            None => match select(first, second).await {
+                Either::Left((Err(error), second)) if !is_final(&error) => (error, second),
+                Either::Right((Err(error), first)) if !is_final(&error) => return first.await,
+                Either::Left((answer, _)) | Either::Right((answer, _)) => return answer,
+            },
+        };
+        (second.await).map_err(|error| if is_final(&error) { error } else { failure })
+    }
+
+    /// None: there is no other querier or no budget for now.
+    fn begin_hedge(&self, call: &Call<'_>, first: Option<SocketAddr>) -> Option<Hedge<'_>> {
+        let (first, queriers, tried) = (first?, self.joined.now(), call.tried.borrow());
+        let has_other = queriers.iter().any(|querier| !tried.contains(querier));
+        has_other.then(|| self.hedging.begin(!queriers.contains(&first)))?
+    }
+
+    /// Fails over if a querier can't be reached, stops, is starting, or does not know the message's version.
+    async fn attempt(&self, call: &Call<'_>, current: &Cell<Option<SocketAddr>>) -> Answer {
+        let mut tries_left = QUERIERS_TRIED;
+        loop {
+            let querier = self.next(call).await?;
+            call.tried.borrow_mut().push(querier);
+            current.set(Some(querier));
+            let error = match self.connections.ask(querier, None, call.message).await {
+                Ok(answer) => {
+                    self.hedging.answered(querier);
+                    return Ok(answer);
+                }
+                Err(error) => error,
+            };
+            tries_left -= 1;
+            match error {
+                _ if tries_left == 0 => return Err(remote_error(error)),
+                RemoteError::NoConnection { .. } => {
+                    self.joined.lost(querier);
+                    self.connections.reset(querier);
+                }
+                _ if is_stopping(&error) => {}
+                _ if is_interrupted(&error) => {
+                    if call.was_interrupted.replace(true) || call.is_hedged.get() {
+                        return Err(remote_error(error));
+                    }
+                }
+                _ if is_of_other_release(&error) || lacks_blocklist(&error) => {}
+                _ => return Err(remote_error(error)),
+            }
+        }
+    }
+
+    /// Prefers the queriers that were not tried, and among them those that are not ejected. Waits a moment for one, since queriers
+    /// register periodically.
+    async fn next(&self, call: &Call<'_>) -> Result<SocketAddr, TraceSourceError> {
+        let since = Instant::now();
+        let is_untried = |querier: &SocketAddr| !call.tried.borrow().contains(querier);
+        loop {
+            let mut queriers = self.joined.now();
+            if queriers.iter().any(is_untried) || since.elapsed() < SAME_QUERIER_BACKOFF {
+                queriers.retain(is_untried);
+            }
+            self.hedging.remove_ejected(&mut queriers);
+            if let Some(turn) = self.connections.turn(queriers.len()) {
+                return Ok(queriers[turn]);
+            }
+            if since.elapsed() >= QUERIER_WAIT {
+                return Err(TraceSourceError::Unavailable(
+                    "no querier is connected to this query frontend: see querier.frontend_worker.frontend_address".into(),
+                ));
+            }
+            sleep(QUERIER_STEP).await;
+        }
+    }
+}
+
+/// Whether an error follows from the request or its blocks, so that every querier would return it.
+fn is_final(error: &TraceSourceError) -> bool {
+    use TraceSourceError::{Damaged, Outdated, TooLarge};
+    matches!(error, Damaged { .. } | Outdated(_) | TooLarge(_))
+}
+
+/// A querier that restarts at the same address gets requests before it has polled the blocklist and registered again.
+fn lacks_blocklist(error: &RemoteError) -> bool {
+    let text = Error::NotListed { why: String::new() }.to_string();
+    matches!(error, RemoteError::Failed { status, .. } if status.message.contains(&text))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{IpAddr, Ipv4Addr};
+    use std::ops::RangeInclusive;
+    use std::rc::Rc;
+
+    use futures_util::future::join_all;
+    use vivace_messages::peer_error::peer_status;
+    use vivace_protocol::internal::wire;
+    use vivace_shards::grpc::{Code, Server, Status};
+    use vivace_shards::http::{Router, ServerOptions, serve};
+    use vivace_shards::net::{ListenOptions, TcpListener};
+    use vivace_shards::sim::{Ended, Sim};
+    use vivace_shards::{BoxError, Class, peer, shutdown, spawn};
+
+    use super::*;
+    use crate::queries::jobs::failed;
+    use vivace_querier_io::JoinMessage;
+
+    const PORT: u16 = 9095;
+
+    fn address(number: u8) -> IpAddr {
+        Ipv4Addr::new(10, 0, 0, number).into()
+    }
+
+    /// A querier that knows some versions of messages, and answers in one of them.
+    async fn querier(number: u8, known: RangeInclusive<u8>, version: u8) -> Result<(), BoxError> {
+        let answer = async move |_| Ok(Bytes::from(vec![version, number]));
+        listen(number, peer::server(known, answer)).await
+    }
+
+    async fn listen(number: u8, server: Server) -> Result<(), BoxError> {
+        let router = Router::open().mount_grpc(server);
+        let at = (address(number), PORT).into();
+        let listener = TcpListener::bind(at, ListenOptions::default())?;
+        let (options, stop) = (ServerOptions::default(), shutdown::signal());
+        serve(listener, Rc::new(router), options, stop).await?;
+        Ok(())
+    }
+
+    fn queriers(count: u8) -> Queriers {
+        let joined = Arc::<Joined>::default();
+        (1..=count).for_each(|number| register(&joined, number));
+        Queriers::new(joined, Connections::new(Class::Query, None))
+    }
+
+    fn register(joined: &Joined, number: u8) {
+        let joining = JoinMessage {
+            address: None,
+            port: PORT,
+            leaves: false,
+        };
+        joined.heard(address(number), &joining).unwrap();
+    }
+
+    fn job_timeout() -> JobTimeout {
+        JobTimeout::of_queries(&vivace_config::Config::default())
+    }
+
+    fn request() -> PeerRequest {
+        PeerRequest {
+            message: Bytes::from_static(&[wire::VERSION]),
+            level: 0,
+            hidden: None,
+        }
+    }
+
+    #[test]
+    fn requests_fail_over_if_a_querier_dies_is_starting_or_lacks_the_bucket() {
+        const KNOWN: RangeInclusive<u8> = wire::VERSION..=wire::VERSION;
+        const SECOND: Duration = Duration::from_secs(1);
+        for fault in ["dies", "starting", "bucket"] {
+            let sim = Sim::new(1);
+            let [first, second] = ["first", "second"].map(|name| sim.add_process(name, 1));
+            sim.start(first, move || {
+                let fail = async move |_| {
+                    sleep(2 * SECOND).await;
+                    Err(peer_status(&match fault {
+                        "starting" => failed(Error::NotListed { why: fault.into() }),
+                        _ => TraceSourceError::Unavailable("the bucket is down".into()),
+                    }))
+                };
+                listen(1, peer::server(KNOWN, fail))
+            });
+            sim.start(second, || querier(2, KNOWN, wire::VERSION));
+            sim.run_for(SECOND).unwrap();
+            sim.start(Sim::MAIN, move || async move {
+                let (queriers, request) = (queriers(2), request());
+                let answers =
+                    join_all((0..20).map(|_| queriers.ask(&request, job_timeout()))).await;
+                assert_eq!(answers.iter().flatten().count(), 20, "{fault}: {answers:?}");
+                Ok(())
+            });
+            sim.run_for(SECOND).unwrap();
+            if fault == "dies" {
+                sim.crash(first);
+            }
+            assert_eq!(sim.run_until_ended(Sim::MAIN).unwrap(), Ended::Finished);
+        }
+    }
+
+    #[test]
+    fn a_request_outlives_the_graceful_shutdown_of_two_queriers() {
+        const KNOWN: RangeInclusive<u8> = wire::VERSION..=wire::VERSION;
+        const SECOND: Duration = Duration::from_secs(1);
+        let sim = Sim::new(1);
+        let processes = ["first", "second", "third"].map(|name| sim.add_process(name, 1));
+        for (number, &process) in (1..).zip(&processes[..2]) {
+            let never_answers = async |_| std::future::pending().await;
+            sim.start(process, move || async move {
+                let _sigterm = spawn(Class::Query, async move {
+                    sleep(10 * SECOND * u32::from(number)).await;
+                    shutdown::trigger("SIGTERM");
+                });
+                listen(number, peer::server(KNOWN, never_answers)).await
+            });
+        }
+        sim.start(processes[2], || querier(3, KNOWN, wire::VERSION));
+        sim.run_for(SECOND).unwrap();
+        sim.start(Sim::MAIN, || async {
+            let (queriers, request) = (queriers(3), request());
+            let joined = Arc::clone(&queriers.joined);
+            let _heartbeats = spawn(Class::Query, async move {
+                for _ in 0..60 {
+                    sleep(SECOND).await;
+                    register(&joined, 2);
+                    register(&joined, 3);
+                }
+            });
+            let answers = join_all((0..30).map(|_| queriers.ask(&request, job_timeout()))).await;
+            assert!(answers.iter().all(Result::is_ok), "{answers:?}");
+            Ok(())
+        });
+        assert_eq!(sim.run_until_ended(Sim::MAIN).unwrap(), Ended::Finished);
+    }
+
+    #[test]
+    fn the_only_querier_is_asked_again_after_a_backoff() {
+        let run = Sim::new(1).run(|| async {
+            let began = Instant::now();
+            let answer = async move |message| match began.elapsed() < SAME_QUERIER_BACKOFF {
+                true => Err(Status::new(Code::Unavailable, "connection reset")),
+                false => Ok(message),
+            };
+            let server = peer::server(wire::VERSION..=wire::VERSION, answer);
+            let _querier = spawn(Class::Query, listen(1, server));
+            queriers(1).ask(&request(), job_timeout()).await?;
+            Ok(())
+        });
+        assert_eq!(run.unwrap(), Ended::Finished);
+    }
+
+    /// Sends 20 requests a second for a minute to two queriers. Each takes its time for a request, and None never answers. Returns the
+    /// time of each request, and how many each querier has received.
+    fn under_load(delays: [Option<Duration>; 2]) -> (Vec<Duration>, [u32; 2]) {
+        let (sim, received) = (Sim::new(1), [(); 2].map(|()| Rc::new(Cell::new(0))));
+        for (number, (delay, received)) in (1..).zip(delays.into_iter().zip(received.clone())) {
+            sim.start(sim.add_process("querier", 1), move || {
+                let received = Rc::clone(&received);
+                let answer = move |message| {
+                    received.update(|count| count + 1);
+                    async move {
+                        sleep(delay.unwrap_or(Duration::from_secs(3600))).await;
+                        Ok(message)
+                    }
+                };
+                listen(number, peer::server(wire::VERSION..=wire::VERSION, answer))
+            });
+        }
+        sim.run_for(Duration::from_millis(1)).unwrap();
+        let times: Rc<RefCell<Vec<Duration>>> = Rc::default();
+        let noted = Rc::clone(&times);
+        sim.start(Sim::MAIN, move || {
+            let noted = Rc::clone(&noted);
+            async move {
+                let (queriers, request) = (queriers(2), request());
+                let timed = async |number: u32| {
+                    sleep(number * Duration::from_millis(50)).await;
+                    (1..=2).for_each(|querier| register(&queriers.joined, querier));
+                    let began = Instant::now();
+                    queriers.ask(&request, job_timeout()).await.unwrap();
+                    began.elapsed()
+                };
+                noted.replace(join_all((0..1200).map(timed)).await);
+                Ok(())
+            }
+        });
+        assert_eq!(sim.run_until_ended(Sim::MAIN).unwrap(), Ended::Finished);
+        (times.take(), received.map(|count| count.get()))
+    }
+
+    #[test]
+    fn a_silent_querier_delays_few_requests_and_fails_none() {
+        let (times, [silent, _]) = under_load([None, Some(Duration::from_millis(100))]);
+        assert!(
+            times.iter().all(|time| *time < 2 * HEDGE_DELAY),
+            "{times:?}"
+        );
+        // For two seconds at the start, and after each of two ejections.
+        assert!((3..=3 * 24).contains(&silent), "{silent}");
+    }
+
+    #[test]
+    fn slow_queries_are_hedged_within_the_budget_and_eject_nobody() {
+        let (_, [first, second]) = under_load([Some(2 * HEDGE_DELAY); 2]);
+        assert!((1201..=1200 + 120 + 10).contains(&(first + second)));
+        assert!(first.abs_diff(second) <= 130, "{first} {second}");
+    }
+
+    /// Asks these queriers, each of its own release, several times.
+    fn asked(releases: &'static [(RangeInclusive<u8>, u8)]) -> Vec<Result<Bytes, String>> {
+        let sim = Sim::new(1);
+        for (number, (known, version)) in (1..).zip(releases) {
+            let process = sim.add_process("querier", 1);
+            sim.start(process, move || querier(number, known.clone(), *version));
+        }
+        sim.run_for(std::time::Duration::from_millis(1)).unwrap();
+        let answers: Rc<std::cell::RefCell<Vec<_>>> = Rc::default();
+        let noted = Rc::clone(&answers);
+        sim.start(Sim::MAIN, move || {
+            let noted = Rc::clone(&noted);
+            async move {
+                let queriers = queriers(releases.len() as u8);
+                for _ in 0..4 {
+                    let answer = queriers.ask(&request(), job_timeout()).await;
+                    let answer = answer.map(|(answer, _)| answer);
+                    noted
+                        .borrow_mut()
+                        .push(answer.map_err(|error| error.to_string()));
+                }
+                Ok(())
+            }
+        });
+        assert_eq!(sim.run_until_ended(Sim::MAIN).unwrap(), Ended::Finished);
+        answers.take()
+    }
+
+    #[test]
+    fn queriers_of_another_release_are_passed_over() {
+        const PRESENT: u8 = wire::VERSION;
+        // One does not know the question, one answers as nobody here knows, one is of this release.
+        let answers = asked(&[(8..=9, 9), (PRESENT..=9, 9), (PRESENT..=PRESENT, PRESENT)]);
+        let good = Bytes::from_static(&[PRESENT, 3]);
+        assert_eq!(answers, vec![Ok(good); 4]);
+        for answer in asked(&[(8..=9, 9)]) {
+            let why = answer.unwrap_err();
+            for part in ["10.0.0.1:9095", "version 1;", "8 to 9", "different release"] {
+                assert!(why.contains(part), "{why}");
+            }
+        }
+    }
+}

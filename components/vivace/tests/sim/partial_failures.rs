@@ -1,0 +1,186 @@
+//! AVAILABLE: from 30 s after any one fault, a ready process that reaches its peers answers completely, if a healthy peer could.
+//!
+//! Each fault here hits one process, or only some of its routes, and sends no reset. Kafka has three brokers.
+
+use std::time::Duration;
+
+use vivace_kafka::sim::Route;
+use vivace_shards::time::Instant;
+use vivace_testkit::seeds;
+
+use crate::cluster_crashes::log_if_replayed;
+use crate::cluster_world::{Cluster, Member, Size};
+use crate::common::Result;
+
+const SECOND: Duration = Duration::from_secs(1);
+const RECOVERY: Duration = Duration::from_secs(30);
+const OBSERVED: Duration = Duration::from_secs(45);
+
+#[derive(Clone, Copy, Debug)]
+enum Fault {
+    /// The old leader still answers everybody.
+    DeposedLeader,
+    NoBucket(&'static str),
+    NoKafka(&'static str),
+    /// Its host dies, and its connections stay open.
+    Silent(&'static str),
+    /// The query frontend does not hear it.
+    OneWayCut(&'static str),
+    ClockAhead(&'static str),
+}
+
+const FAULTS: [Fault; 10] = [
+    Fault::DeposedLeader,
+    Fault::NoBucket("querier"),
+    Fault::Silent("querier"),
+    Fault::ClockAhead("live-store"),
+    Fault::OneWayCut("querier"),
+    Fault::NoKafka("live-store"),
+    Fault::NoBucket("live-store"),
+    Fault::Silent("live-store"),
+    Fault::OneWayCut("live-store"),
+    Fault::NoKafka("querier"),
+];
+
+fn started(seed: u64) -> Result<Cluster> {
+    log_if_replayed();
+    let size = Size {
+        partitions: 1 + (seed % 2) as u32,
+        shards: [1, 1, 2][seed as usize % 3],
+    };
+    let cluster = Cluster::new(seed, size);
+    cluster.topic.replicate();
+    cluster.members.iter().for_each(|one| cluster.start(one));
+    cluster.go_on(20 * SECOND)?;
+    cluster.under_load(|| cluster.go_on(10 * SECOND))?;
+    Ok(cluster)
+}
+
+fn any<'c>(cluster: &'c Cluster, target: &'static str) -> &'c Member {
+    let all = Vec::from_iter(cluster.named(target));
+    all[cluster.sim.below(all.len() as u64) as usize]
+}
+
+/// Returns the repair.
+fn cause(cluster: &Cluster, fault: Fault) -> Box<dyn FnOnce() + '_> {
+    let sim = &cluster.sim;
+    match fault {
+        Fault::DeposedLeader => {
+            cluster.topic.depose_leader();
+            Box::new(|| cluster.topic.rejoin_leader())
+        }
+        Fault::NoBucket(target) => {
+            let bucket = &any(cluster, target).bucket;
+            bucket.set_cut(true);
+            Box::new(|| bucket.set_cut(false))
+        }
+        Fault::NoKafka(target) => {
+            let topic = &any(cluster, target).topic;
+            topic.set_route(Route::CutUntil(for_an_hour(cluster)));
+            Box::new(|| topic.set_route(Route::ToAll))
+        }
+        Fault::Silent(target) => {
+            let process = any(cluster, target).process;
+            sim.set_paused(process, true);
+            Box::new(move || sim.set_paused(process, false))
+        }
+        Fault::OneWayCut(target) => {
+            let (from, to) = (any(cluster, target), any(cluster, "query-frontend"));
+            sim.cut_one_way(from.process, to.process);
+            Box::new(|| sim.heal(from.process, to.process))
+        }
+        Fault::ClockAhead(target) => {
+            let process = any(cluster, target).process;
+            sim.set_clock_skew(process, 180);
+            Box::new(move || sim.set_clock_skew(process, 0))
+        }
+    }
+}
+
+fn for_an_hour(cluster: &Cluster) -> Instant {
+    cluster.sim.now() + 3600 * SECOND
+}
+
+fn stays_available(seed: u64, fault: Fault) -> Result {
+    let cluster = started(seed)?;
+    let repair = cause(&cluster, fault);
+    match fault {
+        // Until the change is noticed, a complete answer may lack the spans of the last 15 s.
+        Fault::DeposedLeader => cluster.under_writes(|| cluster.go_on(15 * SECOND))?,
+        _ => cluster.under_load(|| cluster.go_on(RECOVERY))?,
+    }
+    let (whole_before, refused_before) = cluster.answers();
+    cluster.under_load(|| cluster.go_on(OBSERVED))?;
+    let (whole, refused) = cluster.answers();
+    if refused > refused_before || whole < whole_before + 8 {
+        let (whole, refused, why) = (
+            whole - whole_before,
+            refused - refused_before,
+            cluster.last_refusal(),
+        );
+        return Err(format!("{whole} answers were complete, and {refused} were not: {why}").into());
+    }
+    repair();
+    cluster.verify()
+}
+
+#[test]
+fn no_query_fails_that_a_healthy_peer_could_answer() -> Result {
+    for seed in seeds(FAULTS.len() as u64) {
+        let fault = FAULTS[(seed + seed / 30) as usize % FAULTS.len()];
+        let outcome = stays_available(seed, fault);
+        outcome.map_err(|error| format!("VIVACE_SIM_SEED={seed}: {fault:?}: {error}"))?;
+    }
+    Ok(())
+}
+
+/// The query frontend and the live stores share a site with the leader, and writers go on elsewhere.
+#[test]
+fn an_isolated_site_says_that_its_answers_are_partial() -> Result {
+    let cluster = started(2)?;
+    let site = || {
+        cluster
+            .named("query-frontend")
+            .chain(cluster.named("live-store"))
+    };
+    site().for_each(|one| one.topic.set_route(Route::ToOldLeader));
+    // While the log grows, the followers need not be reachable.
+    let (_, refused) = cluster.answers();
+    cluster.under_load(|| cluster.go_on(OBSERVED))?;
+    assert_eq!(cluster.answers().1, refused, "{}", cluster.last_refusal());
+
+    cluster.topic.depose_leader();
+    cluster.under_writes(|| cluster.go_on(15 * SECOND))?;
+    let (whole, _) = cluster.answers();
+    cluster.under_load(|| cluster.go_on(20 * SECOND))?;
+    assert_eq!(cluster.answers().0, whole);
+    let why = cluster.last_refusal();
+    assert!(
+        why.contains("PARTIAL") && why.contains("brokers [1, 2]"),
+        "{why}"
+    );
+
+    site().for_each(|one| one.topic.set_route(Route::ToAll));
+    cluster.verify()
+}
+
+#[test]
+fn followers_that_were_never_reachable_make_no_answer_partial() -> Result {
+    let cluster = Cluster::new(
+        1,
+        Size {
+            partitions: 1,
+            shards: 1,
+        },
+    );
+    cluster.topic.replicate();
+    for member in &cluster.members {
+        member.topic.set_route(Route::ToOldLeader);
+        cluster.start(member);
+    }
+    cluster.go_on(20 * SECOND)?;
+    cluster.under_writes(|| cluster.go_on(5 * SECOND))?;
+    cluster.go_on(RECOVERY)?;
+    assert!(cluster.search()?);
+    Ok(())
+}
