@@ -467,7 +467,7 @@ fn breathing_is_enough_for_others_to_run() {
             }
         });
         let start = std::time::Instant::now();
-        while start.elapsed() < Duration::from_millis(200) {
+        while turns.get() <= 20 && start.elapsed() < Duration::from_secs(30) {
             breathe().await;
         }
         drop(other);
