@@ -4,7 +4,8 @@
 //! of a message that has waited in a backlog is not. So a query about queues begins with rounds of three steps:
 //!
 //! 1. A metrics query counts the *orphans* of the range: consumers whose parent is not in the view. Its exemplars are a sample of
-//!    them, spread over time. Usually there are none, and that is all.
+//!    them, spread over time. Usually there are none, and that is all. A search also returns traces that began before its range, so
+//!    a second sample has the traces with orphans that are in progress at the range's start.
 //! 2. The sampled traces are looked up in the blocks within `query_frontend.parent_lookback` before the range.
 //! 3. The view gets all blocks that overlap the times at which their spans were found. The blocks with those spans would not do:
 //!    exemplars have the smallest IDs, and other partitions, or blocks that are cut by ID, have the parents of the other orphans.
@@ -77,6 +78,9 @@ const NANOS_PER_MILLI: u64 = 1_000_000;
 
 const SERVICE: &str = "resource.service.name";
 
+/// Stands for the service of the orphans in traces that are in progress at the range's start. It is no service's condition.
+const IN_PROGRESS: &str = "";
+
 /// A search or a metrics query, with the view of its range.
 pub(super) struct RangeQuery {
     pub job: Arc<QueryJob>,
@@ -108,7 +112,7 @@ impl Inner {
 
 /// The sampled orphans of one service.
 struct SampledOrphans {
-    /// A TraceQL condition for the spans of the service.
+    /// A TraceQL condition for the spans of the service, or [`IN_PROGRESS`].
     service: String,
     /// All of its orphans start within these Unix nanoseconds.
     starts: RangeInclusive<u64>,
@@ -227,6 +231,8 @@ struct ParentSearch {
     orphans: String,
     /// Unix seconds: from the earliest time that is searched to the start of the range.
     lookback: RangeInclusive<u64>,
+    /// The start of a search's range, in Unix nanoseconds. None: a metrics query.
+    search_start: Option<u64>,
 }
 
 impl ParentSearch {
@@ -247,6 +253,7 @@ impl ParentSearch {
             caller: job.caller.clone(),
             orphans,
             lookback: earliest..=start,
+            search_start: matches!(job.question, Question::Search(_)).then_some(*range.start()),
         }))
     }
 
@@ -266,6 +273,7 @@ impl ParentSearch {
     async fn wider_view(&self, query: &RangeQuery) -> Result<Rc<QueryView>, TraceSourceError> {
         let mut view = Rc::clone(&query.view);
         let mut sample = self.sample(&view, &query.range, &self.orphans).await?;
+        sample.extend(self.sample_in_progress(&view, &self.orphans).await?);
         if sample.is_empty() {
             return Ok(view);
         }
@@ -319,20 +327,27 @@ impl ParentSearch {
         services: &[SampledOrphans],
         skipped_traces: &BTreeSet<TraceId>,
     ) -> Result<Vec<SampledOrphans>, TraceSourceError> {
-        let services = &services[..services.len().min(MAX_SERVICES)];
+        let mut condition = self.orphans.clone();
+        condition.extend((skipped_traces.iter()).map(|id| format!(" && trace:id != `{id}`")));
+        let (in_progress, mut services): (Vec<_>, Vec<_>) =
+            (services.iter()).partition(|one| one.service == IN_PROGRESS);
+        let mut sample = Vec::new();
+        if !in_progress.is_empty() {
+            sample.extend(self.sample_in_progress(view, &condition).await?);
+        }
+        services.truncate(MAX_SERVICES);
         let first = services.iter().map(|one| *one.starts.start()).min();
         let last = services.iter().map(|one| *one.starts.end()).max();
         let Some((first, last)) = first.zip(last) else {
-            return Ok(Vec::new());
+            return Ok(sample);
         };
         let any_service = Vec::from_iter(services.iter().map(|one| &*one.service)).join(" || ");
-        let mut condition = format!("{} && ({any_service})", self.orphans);
-        condition.extend((skipped_traces.iter()).map(|id| format!(" && trace:id != `{id}`")));
-        self.sample(view, &(first..=last), &condition).await
+        let condition = format!("{condition} && ({any_service})");
+        sample.extend(self.sample(view, &(first..=last), &condition).await?);
+        Ok(sample)
     }
 
-    /// Counts the spans of a range that meet a condition, and returns the exemplars by service. The jobs are stages of the query, so
-    /// they wait for their turn and are retried like its own.
+    /// Counts the spans of a range that meet a condition, and returns the exemplars by service.
     #[boxed]
     async fn sample(
         &self,
@@ -340,46 +355,25 @@ impl ParentSearch {
         range: &RangeInclusive<u64>,
         condition: &str,
     ) -> Result<Vec<SampledOrphans>, TraceSourceError> {
-        let inner = &self.inner;
-        let count_of = |condition: &str| {
-            let question = MetricsQuestion {
+        let counting = self.job_for(condition, |condition| {
+            Question::Metrics(MetricsQuestion {
                 query: format!("{{ {condition} }} | count_over_time() by ({SERVICE})").into(),
                 request: sample_request(range),
                 allow_unsafe_hints: false,
-            };
-            inner.job(&self.caller, Question::Metrics(question))
-        };
-        let mut counting = count_of(condition);
-        // With the query's terms and the names of services, it may be longer or more deeply nested than a query may be.
-        if inner.plan(&counting).is_err() {
-            counting = count_of(ORPHAN_CONSUMERS);
-        }
-        let plan = inner.plan(&counting)?;
-        let take = |found| match found {
-            JobOutput::Metrics(partials) => Some(partials),
-            _ => None,
-        };
-        let jobs = inner.jobs(counting, Rc::clone(view), inner.metrics.target_bytes, take);
-        let found: Rc<RefCell<(Vec<Partials>, FoundMemory)>> = Rc::default();
-        let keeping = |FrontendJob { bytes, run, .. }: FrontendJob<Option<Partials>>| {
-            let found = Rc::clone(&found);
-            job(bytes, LatestStart::Unbounded, async move || {
-                let (partials, cost) = run().await?;
-                if let Some(partials) = partials {
-                    let (all, memory) = &mut *found.borrow_mut();
-                    memory.grows(partials.memory_bytes()).map_err(failed)?;
-                    all.push(partials);
-                }
-                Ok((None, cost))
             })
+        });
+        let plan = self.inner.plan(&counting)?;
+        let found: Rc<RefCell<(Vec<Partials>, FoundMemory)>> = Rc::default();
+        let kept = Rc::clone(&found);
+        let keep = move |output| {
+            if let JobOutput::Metrics(partials) = output {
+                let (all, memory) = &mut *kept.borrow_mut();
+                memory.grows(partials.memory_bytes()).map_err(failed)?;
+                all.push(partials);
+            }
+            Ok(())
         };
-        let mut stage = jobs.await?.stage;
-        loop {
-            let jobs = stage.jobs.into_iter().map(keeping).collect();
-            self.stages.run(jobs, LaterStages::AnyTime).await;
-            let Some(next) = stage.next else { break };
-            stage = next.stage.await?;
-        }
+        self.run_sample(view, counting, Rc::new(keep)).await?;
         let metrics = plan.metrics().expect("the question is a metrics query");
         let ((all, _memory), mut merged) = (found.take(), metrics.no_partials());
         for partials in all {
@@ -390,6 +384,89 @@ impl ParentSearch {
             .iter()
             .filter_map(|one| SampledOrphans::of(one, step));
         Ok(services.collect())
+    }
+
+    /// Samples the traces that have a span which meets a condition, and are in progress at the start of a search's range.
+    #[boxed]
+    async fn sample_in_progress(
+        &self,
+        view: &Rc<QueryView>,
+        condition: &str,
+    ) -> Result<Option<SampledOrphans>, TraceSourceError> {
+        let Some(start) = self.search_start else {
+            return Ok(None);
+        };
+        // One more than the sample has, to tell whether it has all.
+        let limit = MAX_EXEMPLARS + 1;
+        let search = self.job_for(condition, |condition| {
+            Question::Search(SearchQuestion {
+                query: format!("{{ {condition} }}").into(),
+                window: start..=start,
+                options: AnswerOptions {
+                    spans_per_set: 1,
+                    limit,
+                    ..AnswerOptions::default()
+                },
+            })
+        });
+        let found: Rc<RefCell<BTreeSet<TraceId>>> = Rc::default();
+        let kept = Rc::clone(&found);
+        let keep = move |output| {
+            let mut kept = kept.borrow_mut();
+            kept.extend(traces(output).iter().flatten().map(|one| one.trace_id));
+            while kept.len() > limit as usize {
+                kept.pop_last();
+            }
+            Ok(())
+        };
+        self.run_sample(view, search, Rc::new(keep)).await?;
+        let found = found.take();
+        Ok((!found.is_empty()).then(|| SampledOrphans {
+            service: IN_PROGRESS.to_owned(),
+            starts: start..=start,
+            count: found.len(),
+            traces: found.into_iter().take(MAX_EXEMPLARS as usize).collect(),
+        }))
+    }
+
+    /// Returns the job of a sample. With the query's terms and the names of services, its condition may be longer or more deeply
+    /// nested than a query may be. It then samples all orphans.
+    fn job_for(&self, condition: &str, question: impl Fn(&str) -> Question) -> Arc<QueryJob> {
+        let job = self.inner.job(&self.caller, question(condition));
+        match self.inner.plan(&job) {
+            Ok(_) => job,
+            Err(_) => self.inner.job(&self.caller, question(ORPHAN_CONSUMERS)),
+        }
+    }
+
+    /// Gives `keep` the output of each job of a sample. The jobs are stages of the query, so they wait for their turn and are
+    /// retried like its own.
+    #[boxed]
+    async fn run_sample(
+        &self,
+        view: &Rc<QueryView>,
+        sampling: Arc<QueryJob>,
+        keep: Rc<dyn Fn(JobOutput) -> Result<(), TraceSourceError>>,
+    ) -> Result<(), TraceSourceError> {
+        let target = self.inner.metrics.target_bytes;
+        let jobs = self.inner.jobs(sampling, Rc::clone(view), target, Some);
+        let keeping = |FrontendJob { bytes, run, .. }: FrontendJob<Option<JobOutput>>| {
+            let keep = Rc::clone(&keep);
+            job(bytes, LatestStart::Unbounded, async move || {
+                let (output, cost) = run().await?;
+                output.map(&*keep).transpose()?;
+                Ok((None, cost))
+            })
+        };
+        let mut stage = jobs.await?.stage;
+        loop {
+            let jobs = stage.jobs.into_iter().map(keeping).collect();
+            self.stages.run(jobs, LaterStages::AnyTime).await;
+            let Some(next) = stage.next else {
+                return Ok(());
+            };
+            stage = next.stage.await?;
+        }
     }
 
     /// Returns the blocks of the query's blocklist that lie within the lookback, and do not overlap its range.

@@ -265,6 +265,36 @@ fn a_backlog_with_lost_producers_is_exact_or_partial() {
 }
 
 #[test]
+fn a_search_finds_consumers_that_started_before_its_range_and_run_into_it() {
+    simulate(1, || async {
+        let start = range_start();
+        // Neither block of producers is near the other, and the first sample has only the traces of the first.
+        let (producers, mut consumers): (Vec<_>, Vec<_>) = (0..150)
+            .map(|number| message(1000 + number, "mail", start - 20, 600 + number / 120 * 3000))
+            .unzip();
+        (consumers.iter_mut()).for_each(|consumer| consumer.duration = 60 * SECOND);
+        for location in [BLOCK, SpanLocation::Live] {
+            let mut store = Store::default();
+            store.add("all", BLOCK, &producers[..120], None).await;
+            store.add("all", BLOCK, &producers[120..], None).await;
+            store.add("all", location, &consumers, None).await;
+            let server = Server::start(store, 64 << 20, None).await?;
+            for caller in [everyone(), shop_and_mail()] {
+                for order in ["", "&order=slowest"] {
+                    let search =
+                        format!("/api/search?limit=500&q={{ span:queueTime > 1m }}{order}");
+                    let answer = ask(&server, &caller, start, &search).await;
+                    assert_eq!(answer.json()["traces"].as_array().map(Vec::len), Some(150));
+                    assert_eq!(answer.partial(), "");
+                }
+                assert_eq!(waited(&server, &caller, start).await, complete(0));
+            }
+        }
+        Ok(())
+    });
+}
+
+#[test]
 fn parents_in_too_many_blocks_make_the_result_partial() {
     simulate(1, || async {
         let start = range_start();
