@@ -147,8 +147,13 @@ impl State {
                 _ => {}
             }
         }
+        // The first round only lists the followers.
+        let may_respond = |broker: &BrokerId| {
+            let history = self.history(*broker);
+            history.has_responded || history.failed_at.is_none()
+        };
         let is_active = (self.watched_replicas())
-            .all(|(_, replicas)| replicas.followers.is_empty() || self.can_check(replicas));
+            .all(|(_, one)| one.followers.is_empty() || one.followers.iter().any(may_respond));
         let gauge = metrics::leader_check_active(topic);
         if !is_active && gauge.get() != 0 {
             tracing::warn!(
