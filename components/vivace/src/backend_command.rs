@@ -12,10 +12,11 @@ use vivace_cli_files::blocks::split_flags;
 use vivace_config::tenant::SINGLE_TENANT;
 use vivace_model::TraceId;
 use vivace_querier_io::addresses_of;
-use vivace_shards::BoxError;
+use vivace_shards::dns::host_of;
 use vivace_shards::grpc::client::Client as Connection;
-use vivace_shards::http::client::{Client as HttpClient, Version};
-use vivace_shards::runtime;
+use vivace_shards::http::client::{Client as HttpClient, ClientOptions, Version};
+use vivace_shards::tls::{self, ClientKeys};
+use vivace_shards::{BoxError, runtime};
 
 use crate::block_command;
 use crate::command::{complain, finish, parse_arguments};
@@ -67,7 +68,7 @@ enum Command {
     },
     /// Removes traces of a tenant: from query results immediately, and from all blocks in the background.
     ///
-    /// Without --apply this is a dry run: it prints how many traces match. It does not support TLS.
+    /// Without --apply this is a dry run: it prints how many traces match. With --ca-file or --cert-file it uses TLS.
     Redact(Redact),
     /// Lists blocks: format, level, time range, traces, size, and whether they are marked as compacted.
     #[command(override_usage = "vivace backend blocks --config.file=FILE [OPTIONS]")]
@@ -152,8 +153,6 @@ pub fn run(arguments: &[String]) -> ExitCode {
             },
         )
     };
-    let token = || Ok(read_token(credentials.token_file.as_deref())?);
-    let has_tls = credentials.ca_file.is_some() || credentials.cert_file.is_some();
     let done = match &command {
         Command::Jobs { .. } | Command::Flush { .. } | Command::Redact(_) if !flags.is_empty() => {
             Err(format!(
@@ -169,8 +168,7 @@ pub fn run(arguments: &[String]) -> ExitCode {
         Command::Flush { server, timeout } => {
             vivace_cli::flush(server, &credentials, *timeout).map_err(BoxError::from)
         }
-        Command::Redact(_) if has_tls => Err("redact does not support TLS".into()),
-        Command::Redact(wanted) => token().and_then(|token| redact(wanted, token)),
+        Command::Redact(wanted) => redact(wanted, &credentials),
         Command::Blocks { tenant, json } => return blocks(&flags, tenant.as_deref(), *json),
         Command::Compact(wanted) => here(OfflineWork::Compact, wanted),
         Command::Repair(wanted) => here(OfflineWork::Repair, wanted),
@@ -192,7 +190,7 @@ fn blocks(flags: &[String], tenant: Option<&str>, json: bool) -> ExitCode {
     block_command::run(&arguments)
 }
 
-fn redact(wanted: &Redact, token: Option<String>) -> Result<String, BoxError> {
+fn redact(wanted: &Redact, credentials: &Credentials) -> Result<String, BoxError> {
     if ["http://", "https://"]
         .iter()
         .any(|scheme| wanted.server.starts_with(scheme))
@@ -220,7 +218,7 @@ fn redact(wanted: &Redact, token: Option<String>) -> Result<String, BoxError> {
     let submitted = submit(
         &wanted.server,
         &wanted.tenant,
-        token,
+        credentials,
         criteria,
         !wanted.apply,
     )?;
@@ -235,10 +233,22 @@ fn redact(wanted: &Redact, token: Option<String>) -> Result<String, BoxError> {
 fn submit(
     server: &str,
     tenant: &str,
-    token: Option<String>,
+    credentials: &Credentials,
     criteria: Criteria,
     dry_run: bool,
 ) -> Result<Submitted, BoxError> {
+    let token = read_token(credentials.token_file.as_deref())?;
+    let keys = ClientKeys {
+        ca_path: credentials.ca_file.as_deref().unwrap_or_default(),
+        cert_path: credentials.cert_file.as_deref().unwrap_or_default(),
+        key_path: credentials.key_file.as_deref().unwrap_or_default(),
+        ..ClientKeys::default()
+    };
+    let mut options = ClientOptions::new(Version::Http2);
+    if !keys.files().is_empty() {
+        let client = tls::Client::new(&keys).map_err(|error| error.source)?;
+        options.tls = Some((client.config.clone(), client.name_of(host_of(server))?));
+    }
     let authorization = token.map(|token| http::HeaderValue::try_from(format!("Bearer {token}")));
     let authorization = authorization.transpose()?;
     let (server, tenant) = (server.to_owned(), tenant.to_owned());
@@ -247,7 +257,7 @@ fn submit(
         let address = *addresses
             .first()
             .ok_or("the server name resolves to no address")?;
-        let connection = HttpClient::connect(address, Version::Http2).await;
+        let connection = HttpClient::connect_with(address, options).await;
         let connection = connection.map_err(|error| error.to_string())?;
         let client = SchedulerGrpcClient::new(Connection::new(connection), PATIENCE);
         let client = client.with_authorization(authorization).counting_traces();

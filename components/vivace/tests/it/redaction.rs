@@ -12,8 +12,9 @@ use vivace_block::BlockMeta;
 use vivace_block_reader::OpenBlock;
 use vivace_pause::never;
 use vivace_testkit::eventually;
+use vivace_testkit::tls::{Authority, Mount};
 
-use crate::common::{Result, Server, json_request, list, series_sum, trace_ids_of};
+use crate::common::{Options, Result, Server, json_request, list, series_sum, trace_ids_of};
 use crate::load::unix_nanos;
 
 /// Removed as fast as it can be.
@@ -485,6 +486,25 @@ fn traces_that_only_a_sampler_has_are_redacted_too() -> Result {
         Ok(search(&server, "{}")? == [GONE[0]])
     })?;
     assert_eq!(server.span_ids(GONE[0])?.len(), 2);
+    Ok(())
+}
+
+#[test]
+fn the_command_reaches_a_port_with_mtls() -> Result {
+    let files = Mount::new(&Authority::new("cluster")?.issue()?)?;
+    let [ca, cert, key] = files.paths();
+    let mut server = Server::prepare(Options::yaml(QUICK))?;
+    let tls = format!(
+        "  grpc_tls_config: {{cert_file: {cert}, key_file: {key}, client_ca_file: {ca}, client_auth_type: RequireAndVerifyClientCert}}\n"
+    );
+    server.insert_config("server:\n", &tls)?;
+    server.launch()?;
+    server.wait_ready()?;
+    send(&server, GONE[0], 1, true)?;
+    assert!(redact(&server, &["--ca-file", &ca]).is_err());
+    let credentials = ["--ca-file", &ca, "--cert-file", &cert, "--key-file", &key];
+    let report = redact(&server, &credentials)?;
+    assert!(report.contains("1 trace"), "{report}");
     Ok(())
 }
 
