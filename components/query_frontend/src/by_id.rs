@@ -195,7 +195,7 @@ impl Api {
     }
 
     /// Fails for want of live data. What blocks had is an answer if it can say that it is partial, or if it is so old that no more spans
-    /// are expected. `last_start`: of the spans that were found.
+    /// are expected. Also fails if nothing was found without the bucket. `last_start`: of the spans that were found.
     fn check_outage(
         &self,
         scanned: &mut Scanned,
@@ -203,10 +203,15 @@ impl Api {
         last_start: impl FnOnce() -> Option<u64>,
         has_status: bool,
     ) -> Result<(), TraceSourceError> {
-        let Some(outage) = scanned.outage.take() else {
+        let lacks_blocks = scanned.gaps.has_all_blocks();
+        let last_start = (lacks_blocks || scanned.outage.is_some()).then(last_start);
+        if lacks_blocks && last_start == Some(None) {
+            return Err(partial::maybe_in(&scanned.gaps));
+        }
+        let Some((outage, last_start)) = scanned.outage.take().zip(last_start) else {
             return Ok(());
         };
-        let end = match (last_start(), u64::try_from(params.end_seconds)) {
+        let end = match (last_start, u64::try_from(params.end_seconds)) {
             (None, Ok(seconds @ 1..)) => seconds.saturating_mul(NANOS),
             (None, _) => u64::MAX,
             (Some(_), _) if has_status => return Ok(()),

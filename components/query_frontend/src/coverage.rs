@@ -77,7 +77,7 @@ impl Coverage {
     pub fn lacks(&self, gaps: &Gaps) -> Result<(), TraceSourceError> {
         if self.need == RequiredCoverage::Everything && !gaps.is_empty() {
             let text = format!("this request needs complete results. {gaps}");
-            return Err(match gaps.has_live_data() {
+            return Err(match gaps.has_live_data() || gaps.has_all_blocks() {
                 true => TraceSourceError::Unavailable(text),
                 false => TraceSourceError::Failed(text),
             });

@@ -112,7 +112,7 @@ pub(crate) fn lacking(mut response: Response, name: &str) -> Response {
 /// In the place of "not found", which nobody can claim while there are gaps.
 pub(crate) fn maybe_in(gaps: &Gaps) -> TraceSourceError {
     let text = format!("the trace was not found in the data that is readable. {gaps}");
-    match gaps.has_live_data() {
+    match gaps.has_live_data() || gaps.has_all_blocks() {
         true => TraceSourceError::Unavailable(text),
         false => TraceSourceError::Failed(text),
     }

@@ -20,6 +20,8 @@ pub enum Gap {
     ReplicatedBlocks,
     /// Blocks before the range that may have the parents of consumer spans, and that a limit kept out of the query. Nothing has failed.
     EarlierParents,
+    /// All blocks: the bucket is unavailable, and `query_frontend.stale_redactions_ttl` allows an answer without it.
+    AllBlocks,
     /// A block, or some of it.
     Block(Uuid),
 }
@@ -67,6 +69,11 @@ impl Gaps {
         self.named.keys().copied()
     }
 
+    /// Whether the answer was made without the bucket.
+    pub fn has_all_blocks(&self) -> bool {
+        self.named.contains_key(&Gap::AllBlocks)
+    }
+
     /// Whether live data is among what is missing.
     pub fn has_live_data(&self) -> bool {
         self.iter()
@@ -82,6 +89,7 @@ impl fmt::Display for Gap {
             Self::Partition(partition) => write!(f, "recent spans of partition {partition}"),
             Self::ReplicatedBlocks => write!(f, "the replicated blocks of Tempo 2"),
             Self::EarlierParents => write!(f, "some parent spans before the time range"),
+            Self::AllBlocks => write!(f, "any block"),
             Self::Block(block) => write!(f, "block {block}"),
         }
     }

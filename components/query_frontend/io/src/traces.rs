@@ -9,7 +9,7 @@ use vivace_messages::{
     FragmentSink, Origin, block_error, fragment_bytes, http_status, no_memory_for_trace,
 };
 use vivace_model::{SpanBatch, TraceId};
-use vivace_protocol::internal::{BlockLookup, Caller, FromBlocks, Gaps, Request, wire};
+use vivace_protocol::internal::{BlockLookup, Caller, FromBlocks, Gap, Gaps, Request, wire};
 use vivace_protocol::trace::Fragment;
 use vivace_querier::{Querier, QueryOperation, RequestMetrics};
 use vivace_querier_io::LiveTrace;
@@ -22,7 +22,7 @@ use vivace_shards::memory::{Charge, Kind, charge};
 
 use crate::cluster::PeerRequest;
 use crate::live::LiveSource;
-use crate::queries::{BlockReaders, ShardQueries};
+use crate::queries::{AskedQueriers, BlockReaders, ShardQueries};
 use crate::timeout::JobTimeout;
 
 /// Finds traces in all live data. All of it is asked: the number of partitions may have been another when a trace was written.
@@ -49,10 +49,12 @@ impl Traces {
         caller.whole_tenant()?;
         let mut recent = Recent::default();
         // Where it is not known what is hidden, nothing may be left out either: that can be known again a moment later, in the lookup in blocks.
-        if is_hidden(&self.redactions, &caller.tenant, trace_id)? {
+        let is_hidden = is_hidden(&self.redactions, &caller.tenant, trace_id)?;
+        recent.gaps = without_bucket(&self.redactions).unwrap_or_default();
+        if is_hidden {
             return Ok((recent, None));
         }
-        recent.gaps = self.scan_samplers(caller, trace_id, sink).await?;
+        (recent.gaps).merge(&self.scan_samplers(caller, trace_id, sink).await?);
         let stores = match &self.queries.workers().live {
             LiveSource::Stores(stores) => stores,
             LiveSource::Shards(shards) => {
@@ -266,6 +268,13 @@ impl TraceSource for Traces {
         sink: &'a mut dyn FragmentSink,
     ) -> LocalBoxFuture<'a, Result<FromBlocks, TraceSourceError>> {
         async move {
+            if let Some(gaps) = without_bucket(&self.redactions) {
+                hidden(&self.redactions, &caller.tenant)?;
+                return Ok(FromBlocks {
+                    gaps,
+                    ..FromBlocks::default()
+                });
+            }
             let mut sink = Unredacted {
                 redactions: &self.redactions,
                 tenant: &caller.tenant,
@@ -278,11 +287,10 @@ impl TraceSource for Traces {
                         caller: caller.clone(),
                         lookup: lookup.clone(),
                     })?;
-                    match self
-                        .timeout
-                        .bound(queriers.ask(&request, self.timeout))
-                        .await
-                    {
+                    let asked = AskedQueriers::default();
+                    let answer = queriers.ask(&request, self.timeout, &asked);
+                    let answer = self.timeout.bound(answer).await;
+                    match asked.named_in(answer) {
                         Ok((answer, gaps)) => {
                             let found = wire::decode_gathered(&answer)?;
                             sink.take(Origin::Stored, fragments(found.batches, lookup.trace_id))
@@ -320,12 +328,23 @@ impl TraceSource for Traces {
     }
 }
 
-/// What must not be shown of a tenant.
+/// The gap of a query that reads only live data, because the redactions are stale. None: it reads blocks too.
+pub(crate) fn without_bucket(redactions: &Redactions) -> Option<Gaps> {
+    let (age, mut gaps) = (redactions.stale_age()?, Gaps::default());
+    let cause = format!(
+        "the object store is unavailable; the pending redactions were last loaded {} s ago, so traces that were redacted since may be shown",
+        age.as_secs()
+    );
+    gaps.add(Gap::AllBlocks, &cause);
+    Some(gaps)
+}
+
+/// What must not be shown of a tenant. A query that begins with this must then ask [`without_bucket`].
 pub(crate) fn hidden(
     redactions: &Redactions,
     tenant: &str,
 ) -> Result<Option<Arc<RunningRedaction>>, TraceSourceError> {
-    let found = redactions.of(tenant);
+    let found = redactions.for_queries(tenant);
     found.map_err(|error| TraceSourceError::Unavailable(error.to_string()))
 }
 

@@ -90,6 +90,10 @@ pub enum NotRead {
     )]
     Unavailable,
     #[error(
+        "the pending redactions have not been loaded from the object store for too long; retry shortly, and if it persists, check that the bucket is reachable; query_frontend.stale_redactions_ttl allows partial answers meanwhile"
+    )]
+    Stale,
+    #[error(
         "vivace_redactions.json in the object store is damaged, so queries could return redacted traces and are refused; restore the object, or delete it and submit the redactions of the last hour again"
     )]
     Damaged,
@@ -107,6 +111,8 @@ struct State {
     observer: Option<Observer>,
     /// The object could not be parsed when it was read last.
     is_damaged: bool,
+    /// For how long after its lease queries of live data may use the copy.
+    stale_ttl: Duration,
     received: Vec<received::ReceivedSet>,
 }
 
@@ -134,17 +140,28 @@ impl Redactions {
 
     /// What must not be shown of a tenant.
     pub fn of(&self, tenant: &str) -> Result<Option<Arc<RunningRedaction>>, NotRead> {
+        self.state().of(tenant, Duration::ZERO)
+    }
+
+    /// `query_frontend.stale_redactions_ttl`.
+    pub fn set_stale_ttl(&self, ttl: Duration) {
+        self.state().stale_ttl = ttl;
+    }
+
+    /// As [`Self::of`], but also from a stale copy within its TTL. GONE does not hold for such a copy, so it is only for queries,
+    /// which must check [`Self::stale_age`] afterwards.
+    pub fn for_queries(&self, tenant: &str) -> Result<Option<Arc<RunningRedaction>>, NotRead> {
         let state = self.state();
-        let is_valid = |known: &&Known| known.until.is_none_or(|until| Instant::now() <= until);
-        let Some(known) = state.known.as_ref().filter(is_valid) else {
-            return Err(if state.is_damaged {
-                NotRead::Damaged
-            } else {
-                NotRead::Unavailable
-            });
-        };
-        let found = known.document.pending.get(tenant);
-        Ok(found.filter(|one| !one.traces.is_empty()).cloned())
+        match state.is_damaged {
+            true => state.of(tenant, Duration::ZERO),
+            false => state.of(tenant, state.stale_ttl),
+        }
+    }
+
+    /// The age of a copy whose lease has ended, if queries may use such a copy.
+    pub fn stale_age(&self) -> Option<Duration> {
+        let age = self.age();
+        (age > VALID_FOR && !self.state().stale_ttl.is_zero()).then_some(age)
     }
 
     /// The time since the copy was read from the bucket. Zero if there is none yet, or all redactions begin in this process.
@@ -193,6 +210,20 @@ impl Redactions {
 }
 
 impl State {
+    /// `grace`: for how long after its lease the copy counts.
+    fn of(&self, tenant: &str, grace: Duration) -> Result<Option<Arc<RunningRedaction>>, NotRead> {
+        let is_valid = |known: &Known| known.until.is_none_or(|until| until.elapsed() <= grace);
+        match &self.known {
+            Some(known) if is_valid(known) => {
+                let found = known.document.pending.get(tenant);
+                Ok(found.filter(|one| !one.traces.is_empty()).cloned())
+            }
+            _ if self.is_damaged => Err(NotRead::Damaged),
+            Some(_) => Err(NotRead::Stale),
+            None => Err(NotRead::Unavailable),
+        }
+    }
+
     fn set(&mut self, document: Document, until: Option<Instant>) {
         if let Some(observer) = &self.observer
             && self

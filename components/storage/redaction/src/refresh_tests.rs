@@ -89,6 +89,27 @@ fn a_copy_learns_of_other_processes_or_expires() {
 }
 
 #[test]
+fn only_queries_get_a_stale_copy_and_only_of_an_intact_object() {
+    simulate(|storage, store| async move {
+        redact(&storage, "a").await?;
+        let known = Arc::<Redactions>::default();
+        known.set_stale_ttl(VALID_FOR * 2);
+        assert_eq!(known.for_queries("a"), Err(NotRead::Unavailable));
+        let _reloading = Arc::clone(&known).load(storage, Arc::default(), true).await;
+        assert_eq!(known.stale_age(), None);
+        refuse_reads(&store);
+        sleep(VALID_FOR + MOMENT).await;
+        assert!(known.for_queries("a")?.is_some() && known.stale_age().is_some());
+        assert_eq!(known.of("a"), Err(NotRead::Stale));
+        store.insert(KEY, "{");
+        store.heal();
+        sleep(READ_EVERY + MOMENT).await;
+        assert_eq!(known.for_queries("a"), Err(NotRead::Damaged));
+        Ok(())
+    });
+}
+
+#[test]
 fn concurrent_changes_are_all_kept() {
     simulate(|storage, _| async move {
         let tenants = ["a", "b", "c", "d"];

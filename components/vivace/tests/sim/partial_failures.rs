@@ -2,15 +2,19 @@
 //!
 //! Each fault here hits one process, or only some of its routes, and sends no reset. Kafka has three brokers.
 
+use std::cell::RefCell;
+use std::rc::Rc;
 use std::time::Duration;
 
 use vivace_kafka::sim::Route;
 use vivace_shards::time::Instant;
 use vivace_testkit::seeds;
 
+use crate::cluster_clients::FRONTEND;
 use crate::cluster_crashes::log_if_replayed;
 use crate::cluster_world::{Cluster, Member, Size};
-use crate::common::Result;
+use crate::common::{Result, list};
+use crate::replicas::probe;
 
 const SECOND: Duration = Duration::from_secs(1);
 const RECOVERY: Duration = Duration::from_secs(30);
@@ -183,4 +187,75 @@ fn followers_that_were_never_reachable_make_no_answer_partial() -> Result {
     cluster.go_on(RECOVERY)?;
     assert!(cluster.search()?);
     Ok(())
+}
+
+/// The status and body of the query frontend's response, which must come within a second.
+fn get(cluster: &Cluster, path: &str) -> Result<(u16, String)> {
+    let response: Rc<RefCell<(u16, String)>> = Rc::default();
+    let (path, kept) = (path.to_owned(), Rc::clone(&response));
+    let is_over = cluster.client(cluster.reader, move || {
+        let (path, kept) = (path.clone(), Rc::clone(&kept));
+        async move {
+            kept.replace(probe::get(FRONTEND, &path).await);
+            Ok(())
+        }
+    });
+    cluster.wait_for(cluster.reader, &is_over)?;
+    Ok(response.take())
+}
+
+#[test]
+fn without_the_bucket_live_data_is_served_for_the_ttl_of_stale_redactions() -> Result {
+    const SEARCH: &str = "/api/search?q=%7B%7D&limit=1000";
+    let cluster = started(0)?;
+    let frontend = any(&cluster, "query-frontend");
+    cluster.kill(frontend);
+    let keys = "query_end_cutoff: 0s, stale_redactions_ttl: 1m";
+    frontend.configure(|config| config.replace("query_end_cutoff: 0s", keys));
+    cluster.start(frontend);
+    cluster.go_on(RECOVERY)?;
+    let traces = |body: &str| -> Result<Vec<String>> {
+        let json: serde_json::Value = serde_json::from_str(body)?;
+        let ids = list(&json["traces"]).iter().map(|one| &one["traceID"]);
+        Ok(ids.filter_map(|id| Some(id.as_str()?.to_owned())).collect())
+    };
+    let in_blocks = traces(&get(&cluster, SEARCH)?.1)?;
+    assert!(!in_blocks.is_empty());
+
+    (cluster.members.iter()).for_each(|one| one.bucket.set_cut(true));
+    cluster.under_writes(|| cluster.go_on(20 * SECOND))?;
+    let live = traces(&get(&cluster, SEARCH)?.1)?;
+    let new = live.iter().find(|id| !in_blocks.contains(id));
+    let new = new.ok_or("no trace from the outage was found")?;
+    assert!(in_blocks.iter().any(|id| !live.contains(id)));
+    for path in [
+        SEARCH,
+        "/api/search?q=%7Bspan:queueTime%3E1s%7D",
+        "/api/metrics/query?q=%7B%7D%7Crate()",
+        "/api/v2/search/tags",
+        "/api/v2/search/tag/resource.service.name/values",
+        &format!("/api/v2/traces/{new}"),
+        &format!("/api/v2/traces/{new}/summary"),
+    ] {
+        let (status, body) = get(&cluster, path)?;
+        let is_marked = body.contains("any block") && body.contains("were last loaded");
+        assert!(status == 200 && is_marked, "{path}: {status} {body}");
+    }
+    assert_eq!(get(&cluster, &format!("/api/traces/{new}"))?.0, 200);
+    for path in [
+        "/api/traces/1",
+        "/api/v2/traces/1",
+        "/api/v2/traces/1/summary",
+    ] {
+        assert_eq!(get(&cluster, path)?.0, 503, "{path}");
+    }
+
+    cluster.go_on(60 * SECOND)?;
+    for path in [SEARCH, &format!("/api/v2/traces/{new}?mode=blocks")] {
+        let (status, body) = get(&cluster, path)?;
+        let names_the_setting = body.contains("stale_redactions_ttl");
+        assert!(status == 503 && names_the_setting, "{status} {body}");
+    }
+    (cluster.members.iter()).for_each(|one| one.bucket.set_cut(false));
+    cluster.verify()
 }

@@ -192,6 +192,10 @@ block! {
         /// above the longest time that a message can wait. 0 disables this.
         #[effect(own())]
         parent_lookback: Duration = hours(24);
+        /// For how long a query frontend or replica that cannot read the pending redactions from the bucket keeps answering from
+        /// recent spans alone. Such answers are partial, and can show a trace that was redacted meanwhile. 0 means 503 instead.
+        #[effect(own())]
+        stale_redactions_ttl: Duration;
         /// Maximum size of a streamed gRPC response message, in bytes.
         max_grpc_streaming_packet_size: usize = 1_048_576;
         /// Regular expressions. Requests whose URL matches one are rejected.

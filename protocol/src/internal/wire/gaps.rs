@@ -34,10 +34,12 @@ pub fn with_gaps(answer: Bytes, gaps: &Gaps) -> Result<Bytes, WireError> {
     }
     let named = gaps.named.iter().map(|(gap, cause)| {
         let gap = match gap {
-            // Only query frontends have the first three, and they send no gaps.
-            Gap::Expired | Gap::ReplicatedBlocks | Gap::EarlierParents | Gap::LiveData => {
-                GapForm::LiveData
-            }
+            // Only query frontends have the first four, and they send no gaps.
+            Gap::Expired
+            | Gap::ReplicatedBlocks
+            | Gap::EarlierParents
+            | Gap::AllBlocks
+            | Gap::LiveData => GapForm::LiveData,
             Gap::Partition(partition) => GapForm::Partition(*partition),
             Gap::Block(block) => GapForm::Block(block.into_bytes()),
         };

@@ -26,6 +26,7 @@ mod workers;
 
 pub(crate) use jobs::failed;
 pub use limits::WholeTraceLimits;
+pub(crate) use queriers::AskedQueriers;
 pub use source::ShardQueries;
 pub use workers::Workers;
 pub(crate) use workers::{BlockReaders, Shards, partial};

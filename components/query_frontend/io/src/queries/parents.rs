@@ -246,6 +246,7 @@ impl ParentSearch {
         let start = range.start() / NANOS_PER_SECOND;
         let earliest = start.saturating_sub(lookback.as_std().as_secs());
         let has_blocks = earliest < start
+            && !query.view.coverage.gaps().get().has_all_blocks()
             && (inner.querier).has_blocks_within(&job.caller.tenant, earliest, start);
         Ok(has_blocks.then(|| Self {
             inner: Rc::clone(inner),

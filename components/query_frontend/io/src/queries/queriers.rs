@@ -39,10 +39,27 @@ pub(crate) struct Queriers {
     hedging: Hedging,
 }
 
+/// The queriers that have got a request which has not ended. It outlives the request, so that a timeout can name them.
+#[derive(Default)]
+pub(crate) struct AskedQueriers(RefCell<Vec<SocketAddr>>);
+
+impl AskedQueriers {
+    pub fn named_in<T>(self, result: Result<T, TraceSourceError>) -> Result<T, TraceSourceError> {
+        match (result, self.0.into_inner()) {
+            (Err(TraceSourceError::TimedOut(text)), asked) if !asked.is_empty() => {
+                Err(TraceSourceError::TimedOut(format!(
+                    "{text}; the job was sent to the queriers {asked:?}"
+                )))
+            }
+            (result, _) => result,
+        }
+    }
+}
+
 /// What the first attempt of a request shares with its hedge.
 struct Call<'m> {
     message: &'m PeerRequest,
-    tried: RefCell<Vec<SocketAddr>>,
+    tried: &'m RefCell<Vec<SocketAddr>>,
     /// A request is repeated only once after a broken connection, since it may be what has crashed the querier.
     was_interrupted: Cell<bool>,
     /// A running hedge counts as that repeat.
@@ -65,15 +82,26 @@ impl Queriers {
     /// Asks the next querier, and a second one if that is slow or unavailable. The first attempt goes on meanwhile, so a needless
     /// hedge fails nothing. The caller applies `job_timeout` to the whole.
     #[boxed]
-    pub async fn ask(&self, message: &PeerRequest, job_timeout: JobTimeout) -> Answer {
+    pub async fn ask(
+        &self,
+        message: &PeerRequest,
+        job_timeout: JobTimeout,
+        asked: &AskedQueriers,
+    ) -> Answer {
         let call = Call {
             message,
-            tried: RefCell::default(),
+            tried: &asked.0,
             was_interrupted: Cell::new(false),
             is_hedged: Cell::new(false),
         };
+        let answer = self.hedged(&call, job_timeout).await;
+        asked.0.take();
+        answer
+    }
+
+    async fn hedged(&self, call: &Call<'_>, job_timeout: JobTimeout) -> Answer {
         let first_querier = Cell::new(None);
-        let mut first = pin!(self.attempt(&call, &first_querier));
+        let mut first = pin!(self.attempt(call, &first_querier));
         let mut delay = job_timeout
             .third()
             .map_or(HEDGE_DELAY, |third| third.min(HEDGE_DELAY));
@@ -87,7 +115,7 @@ impl Queriers {
                 Ok(answer) => return answer,
                 Err(_) => None,
             };
-            match (self.begin_hedge(&call, first_querier.get()), failure) {
+            match (self.begin_hedge(call, first_querier.get()), failure) {
                 (Some(hedge), failure) => break (hedge, failure),
                 (None, Some(error)) => return Err(error),
                 (None, None) => delay = QUERIER_STEP,
@@ -95,7 +123,7 @@ impl Queriers {
         };
         call.is_hedged.set(true);
         let second = pin!(async {
-            let answer = self.attempt(&call, &Cell::new(None)).await;
+            let answer = self.attempt(call, &Cell::new(None)).await;
             call.is_hedged.set(false);
             if let (Ok(_), Some(loser)) = (&answer, first_querier.get()) {
                 hedge.won(loser);
@@ -248,6 +276,10 @@ mod tests {
         JobTimeout::of_queries(&vivace_config::Config::default())
     }
 
+    async fn ask(queriers: &Queriers, request: &PeerRequest) -> Answer {
+        (queriers.ask(request, job_timeout(), &AskedQueriers::default())).await
+    }
+
     fn request() -> PeerRequest {
         PeerRequest {
             message: Bytes::from_static(&[wire::VERSION]),
@@ -277,8 +309,7 @@ mod tests {
             sim.run_for(SECOND).unwrap();
             sim.start(Sim::MAIN, move || async move {
                 let (queriers, request) = (queriers(2), request());
-                let answers =
-                    join_all((0..20).map(|_| queriers.ask(&request, job_timeout()))).await;
+                let answers = join_all((0..20).map(|_| ask(&queriers, &request))).await;
                 assert_eq!(answers.iter().flatten().count(), 20, "{fault}: {answers:?}");
                 Ok(())
             });
@@ -318,7 +349,7 @@ mod tests {
                     register(&joined, 3);
                 }
             });
-            let answers = join_all((0..30).map(|_| queriers.ask(&request, job_timeout()))).await;
+            let answers = join_all((0..30).map(|_| ask(&queriers, &request))).await;
             assert!(answers.iter().all(Result::is_ok), "{answers:?}");
             Ok(())
         });
@@ -335,7 +366,23 @@ mod tests {
             };
             let server = peer::server(wire::VERSION..=wire::VERSION, answer);
             let _querier = spawn(Class::Query, listen(1, server));
-            queriers(1).ask(&request(), job_timeout()).await?;
+            ask(&queriers(1), &request()).await?;
+            Ok(())
+        });
+        assert_eq!(run.unwrap(), Ended::Finished);
+    }
+
+    #[test]
+    fn a_timeout_names_the_querier() {
+        let run = Sim::new(1).run(|| async {
+            let never_answers = async |_| std::future::pending().await;
+            let server = peer::server(wire::VERSION..=wire::VERSION, never_answers);
+            let _querier = spawn(Class::Query, listen(1, server));
+            let (queriers, request, asked) = (queriers(1), request(), AskedQueriers::default());
+            let answer = job_timeout().bound(queriers.ask(&request, job_timeout(), &asked));
+            let answer = answer.await;
+            let error = asked.named_in(answer).unwrap_err().to_string();
+            assert!(error.ends_with("the queriers [10.0.0.1:9095]"), "{error}");
             Ok(())
         });
         assert_eq!(run.unwrap(), Ended::Finished);
@@ -369,7 +416,7 @@ mod tests {
                     sleep(number * Duration::from_millis(50)).await;
                     (1..=2).for_each(|querier| register(&queriers.joined, querier));
                     let began = Instant::now();
-                    queriers.ask(&request, job_timeout()).await.unwrap();
+                    ask(&queriers, &request).await.unwrap();
                     began.elapsed()
                 };
                 noted.replace(join_all((0..1200).map(timed)).await);
@@ -413,7 +460,7 @@ mod tests {
             async move {
                 let queriers = queriers(releases.len() as u8);
                 for _ in 0..4 {
-                    let answer = queriers.ask(&request(), job_timeout()).await;
+                    let answer = ask(&queriers, &request()).await;
                     let answer = answer.map(|(answer, _)| answer);
                     noted
                         .borrow_mut()

@@ -34,6 +34,7 @@ use vivace_truncation::TruncatedTraces;
 use super::jobs::no_jobs;
 use super::limits::{NANOS_PER_SECOND, WholeTraceLimits};
 use super::parents::RangeQuery;
+use super::queriers::AskedQueriers;
 use super::view::ReplicatedBlocks;
 use super::workers::Workers;
 use crate::live::LivePart;
@@ -101,6 +102,7 @@ impl ShardQueries {
             live: live(frontend.metrics.query_backend_after.as_std()),
         };
         let timeout = JobTimeout::of_queries(config);
+        (deps.redactions).set_stale_ttl(frontend.stale_redactions_ttl.as_std());
         Self {
             inner: Rc::new(Inner {
                 timeout,
@@ -202,11 +204,17 @@ impl Inner {
             .as_ref()
             .map(|requests| requests.begin(QueryOperation::of(job)));
         let querier = &self.querier;
-        let run = self
-            .workers
-            .run(querier, job, source.clone(), &self.build, self.timeout);
+        let asked = AskedQueriers::default();
+        let run = (self.workers).run(
+            querier,
+            job,
+            source.clone(),
+            &self.build,
+            (self.timeout, &asked),
+        );
         let answer = self.timeout.bound_in_turn(querier, Some(&source), run);
         let answer = answer.await;
+        let answer = asked.named_in(answer);
         if let Some(timer) = timer {
             let reads = answer.as_ref().map(|(answer, _)| answer.partial.cost.reads);
             timer.has_read(&job.caller.tenant, reads.unwrap_or(0));

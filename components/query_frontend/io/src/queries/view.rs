@@ -20,7 +20,7 @@ use super::limits::NANOS_PER_SECOND;
 use super::source::Inner;
 use super::strategy::ViewSize;
 use crate::live::LivePart;
-use crate::traces::hidden;
+use crate::traces::{hidden, without_bucket};
 
 /// The live spans that travel with one job, of all partitions together. Gathering overshoots by a record, and the job has more in it.
 const GATHERED_BYTES: usize = MESSAGE_BYTES / 4;
@@ -128,8 +128,12 @@ impl Inner {
             _ => Gaps::default(),
         };
         let hidden = hidden(&self.redactions, tenant)?;
-        let (blocks, live, coverage) = self.places(caller, need).await?;
-        let mut gaps: Gaps = self.querier.unreadable(tenant, |_| true);
+        let without_bucket = without_bucket(&self.redactions);
+        let (mut blocks, live, coverage) = self.places(caller, need).await?;
+        if without_bucket.is_some() {
+            (blocks.live, blocks.marked) = Default::default();
+        }
+        let mut gaps = without_bucket.unwrap_or_else(|| self.querier.unreadable(tenant, |_| true));
         gaps.merge(&overdue);
         if let Some(lag) = self.limits.config().read_only_lag()
             && end.saturating_add(lag.as_secs()) > unix_nanos() / NANOS_PER_SECOND

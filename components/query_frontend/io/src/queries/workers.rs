@@ -14,7 +14,7 @@ use vivace_shards::mailbox::Reply;
 use vivace_shards::peer::Peers;
 
 use super::jobs::failed;
-use super::queriers::Queriers;
+use super::queriers::{AskedQueriers, Queriers};
 use crate::cluster::{Connections, Joined, LiveStores, PeerRequest};
 use crate::live::LiveSource;
 use crate::timeout::JobTimeout;
@@ -111,7 +111,7 @@ impl Workers {
         job: &Arc<QueryJob>,
         mut source: Source,
         build: &str,
-        timeout: JobTimeout,
+        (timeout, asked): (JobTimeout, &AskedQueriers),
     ) -> Result<(JobAnswer, bool), TraceSourceError> {
         match &self.blocks {
             BlockReaders::Shards(shards) => {
@@ -129,7 +129,7 @@ impl Workers {
                     Err(wire::WireError::TooLarge { .. }) => break,
                     message => message?,
                 };
-                match (queriers.ask(&message, timeout).await, source) {
+                match (queriers.ask(&message, timeout, asked).await, source) {
                     (Ok((answer, gaps)), _) if gaps.is_empty() => {
                         return Ok((
                             partial(querier, job, &answer).await?,

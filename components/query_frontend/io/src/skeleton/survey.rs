@@ -17,6 +17,7 @@ use vivace_shards::breathe;
 use vivace_shards::memory::Kind;
 
 use super::Lookup;
+use crate::traces::without_bucket;
 
 /// Blocks whose columns are in memory at once.
 const BLOCKS_AT_ONCE: usize = 4;
@@ -217,6 +218,10 @@ impl Lookup {
         let has_recent = matches!(mode, LookupMode::All | LookupMode::Recent);
         survey.note((number, is_hidden, has_recent));
         survey.logs.push(Vec::new());
+        let without_bucket = without_bucket(&self.traces.redactions);
+        without_bucket
+            .iter()
+            .for_each(|gaps| survey.gaps.merge(gaps));
         if is_hidden {
             return Ok(());
         }
@@ -242,6 +247,7 @@ impl Lookup {
         survey.gaps.merge(&recent.gaps);
         survey.outage = survey.outage.take().or(recent.outage);
         match mode {
+            _ if without_bucket.is_some() || recent.gaps.has_all_blocks() => Ok(()),
             LookupMode::All | LookupMode::Blocks => {
                 let read = self.survey_blocks(number, purpose, &blocks, survey);
                 self.traces.timeout.bound(read).await
