@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use vivace_kafka::sim::{SimTopic, SimTopics};
+use vivace_kafka::sim::{Route, SimTopic, SimTopics};
 use vivace_shards::sim::ProcessId;
 
 use crate::cluster_clients::{FRONTEND, RECEIVER};
@@ -93,7 +93,10 @@ impl SamplingCluster {
             ("vivace-adaptive-decisions".to_owned(), decisions.clone()),
         ];
         for member in cluster.members.iter().chain([&cluster.twin]) {
-            (cluster.sim).durable(member.process, || SimTopics(topics.clone().into()));
+            let own = topics
+                .clone()
+                .map(|(name, topic)| (name, topic.with_own_route()));
+            (cluster.sim).durable(member.process, || SimTopics(own.into()));
             let mut keys = format!("partitions: 2, replicas: 2, instance_id: {}, ", member.name);
             if layout == Layout::Exporting {
                 let url = format!("http://{}/v1/traces", receiver::ADDRESS);
@@ -126,6 +129,13 @@ backend_worker: {{backend_scheduler_addr: '127.0.0.1:{SCHEDULER}'}}\n"
 
     pub fn samplers(&self) -> impl Iterator<Item = &Member> {
         self.world.cluster.named(SAMPLERS)
+    }
+
+    /// Sets a member's route to the ingest topic and to both topics of sampling.
+    pub fn set_kafka_route(&self, member: &Member, route: Route) {
+        let sim = &self.world.cluster.sim;
+        let own = sim.durable(member.process, || SimTopics(Default::default()));
+        (own.0.values().chain([&member.topic])).for_each(|topic| topic.set_route(route));
     }
 
     pub fn restart(&self, member: &Member) {
