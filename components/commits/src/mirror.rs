@@ -64,6 +64,11 @@ impl Mirror {
         Ok(mirrors.filter(|(_, one)| is_of_topic(one)).collect())
     }
 
+    /// Whether a block builder has written it after committing records in its bucket. Offsets without a note are Tempo's.
+    pub fn follows_a_commit(&self) -> bool {
+        self.note.is_some() && self.offset > 0
+    }
+
     fn parse(commit: &CommittedOffset) -> Self {
         Self {
             offset: commit.offset,

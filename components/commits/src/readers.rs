@@ -100,10 +100,10 @@ impl BuilderCommits {
             key: topic.key,
             ..Commits::default()
         };
-        // A builder writes its commit before the mirror, and the mirror was read first. Offsets without a note are Tempo's.
+        // A builder writes its commit before the mirror, and the mirror was read first.
         let without_commits = (mirrors.iter().flatten())
             .filter(|(partition, mirror)| {
-                mirror.note.is_some() && mirror.offset > 0 && !newest.contains_key(partition)
+                mirror.follows_a_commit() && !newest.contains_key(partition)
             })
             .map(|(partition, _)| *partition);
         // A listing of the bucket may lag once.

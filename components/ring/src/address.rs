@@ -35,7 +35,7 @@ pub fn of_interfaces(names: &[String], prefers_v6: bool, gossip: &Memberlist) ->
 }
 
 /// The local address from which the first seed is reached that is not on loopback. The brokers of Kafka may be on another network.
-fn route_to_seeds(gossip: &Memberlist, prefers_v6: bool) -> Option<IpAddr> {
+pub fn route_to_seeds(gossip: &Memberlist, prefers_v6: bool) -> Option<IpAddr> {
     let source = |seed: SocketAddr| {
         let any: IpAddr = match seed {
             SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),

@@ -23,7 +23,7 @@ mod world;
 
 pub use desc::{Instance, InstanceState, Partition, PartitionState, UnknownState};
 pub use error::Error;
-pub use gossip::Member;
+pub use gossip::{Member, Survey};
 pub use instances::Instances;
 pub use lifecycle::PartitionChangeError;
 pub use partition_ring::PartitionRing;

@@ -122,3 +122,6 @@ pub const CLOCK_SKEW_LASTS: Duration = Duration::from_secs(30);
 
 /// Entries of `memberlist.join_members` that are resolved to find the address to advertise.
 pub const ROUTED_SEEDS: usize = 8;
+
+/// Seeds that `vivace doctor` asks.
+pub const SURVEYED_SEEDS: usize = 16;

@@ -27,19 +27,22 @@ pub fn silence(key: &str, timeout: Duration) -> Finding {
     Finding::new(CHECK, Severity::Failure, message).fix(NETWORK)
 }
 
+/// Returns a client whose own error comes before the deadline.
+pub fn open(config: &TraceStorage, timeout: Duration) -> Result<Storage, Error> {
+    Storage::open_with(config, |patience| {
+        patience.attempts = 2;
+        let most = timeout / 4;
+        (patience.attempt, patience.connect, patience.stall) = (most, most, most);
+        patience.total = most;
+    })
+}
+
 pub fn check(config: &TraceStorage, access: Access, key: &str, timeout: Duration) -> Vec<Finding> {
     if config.backend == StoreKind::Local && !Path::new(&config.local.path).is_dir() {
         let message = format!("the directory {} does not exist yet", config.local.path);
         return vec![Finding::new(CHECK, Severity::Note, message)];
     }
-    // Short enough that the store's own error comes before the deadline.
-    let storage = Storage::open_with(config, |patience| {
-        patience.attempts = 2;
-        let most = timeout / 4;
-        (patience.attempt, patience.connect, patience.stall) = (most, most, most);
-        patience.total = most;
-    });
-    match (storage, side::handle()) {
+    match (open(config, timeout), side::handle()) {
         (Ok(storage), Ok(side)) => side.block_on(use_store(&storage, access, key)),
         (Err(error), _) => vec![failed(Severity::Failure, "open", &error)],
         (_, Err(error)) => vec![Finding::new(CHECK, Severity::Failure, error.to_string())],

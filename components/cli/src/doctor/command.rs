@@ -10,17 +10,17 @@ use vivace_shards::runtime::{Cpus, Plan};
 use crate::doctor::finding::{Finding, Severity};
 use crate::doctor::host::Host;
 use crate::doctor::limits::{TIMEOUT, TIMEOUTS};
-use crate::doctor::{bucket, disk, kafka, needs, tempo_wal};
+use crate::doctor::{bucket, disk, kafka, needs, peers, shared_bucket, tempo_wal};
 
 const HELP: &str = "\
 Usage: vivace doctor [--json] [--strict] [--timeout=DURATION] [flags of the server]
 
-Checks the host or container, the data directories, the bucket and Kafka for the configured target, and says what to change.
+Checks the host or container, the data directories, the bucket, Kafka and the peers for the configured target, and says what to change.
 Run it with the server's flags, user and limits. It is safe beside a running server.
 
   --json               print one JSON object
   --strict             exit with 1 after warnings too
-  --timeout=DURATION   how long disks, bucket and Kafka may take (default 20s)
+  --timeout=DURATION   how long disks, bucket, Kafka and peers may take (default 20s)
 
 The exit code is 0 if no check failed, 1 otherwise, and 2 for an invalid command line.
 ";
@@ -185,7 +185,7 @@ impl Running {
     }
 }
 
-/// Disks, bucket and Kafka, all at once.
+/// Disks, bucket, Kafka and peers, all at once.
 fn beyond_the_host(config: &Config, host: &str, timeout: Duration) -> Vec<Finding> {
     let deadline = Instant::now() + timeout;
     let mut running = Vec::new();
@@ -215,6 +215,16 @@ fn beyond_the_host(config: &Config, host: &str, timeout: Duration) -> Vec<Findin
             kafka::check(&config, &host, &topic, timeout)
         }));
     }
+    if needs::shared_bucket(config) {
+        let config = config.clone();
+        running.push(Running::start(shared_bucket::silence(), move || {
+            shared_bucket::check(&config, timeout)
+        }));
+    }
+    let (config, host) = (config.clone(), host.to_owned());
+    running.push(Running::start(peers::silence(timeout), move || {
+        peers::check(&config, &host, timeout)
+    }));
     running
         .into_iter()
         .flat_map(|check| check.finish(deadline))

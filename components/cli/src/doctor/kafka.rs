@@ -20,15 +20,20 @@ pub fn silence(config: &Config, topic: &Topic, timeout: Duration) -> Finding {
     Finding::new(CHECK, Severity::Failure, message).fix(NETWORK)
 }
 
-pub fn check(config: &Config, host: &str, topic: &Topic, timeout: Duration) -> Vec<Finding> {
+/// Returns a client that creates no topic.
+pub fn client(config: &Config, topic: &str, timeout: Duration) -> Result<Kafka, Error> {
     let mut settings = config.ingest.kafka.clone();
-    settings.topic.clone_from(&topic.name);
+    topic.clone_into(&mut settings.topic);
     settings.auto_create_topic_enabled = false;
     // Short enough that the client's own error comes before the deadline.
     let patience = i64::try_from((timeout / 2).as_nanos()).unwrap_or(i64::MAX);
     settings.last_produced_offset_retry_timeout =
         vivace_config::types::Duration::from_nanos(patience);
-    let (kafka, side) = match (Kafka::new(&settings), side::handle()) {
+    Kafka::new(&settings)
+}
+
+pub fn check(config: &Config, host: &str, topic: &Topic, timeout: Duration) -> Vec<Finding> {
+    let (kafka, side) = match (client(config, &topic.name, timeout), side::handle()) {
         (Ok(kafka), Ok(side)) => (kafka, side),
         (Err(error), _) => return vec![failed(&error, "")],
         (_, Err(error)) => return vec![Finding::new(CHECK, Severity::Failure, error.to_string())],

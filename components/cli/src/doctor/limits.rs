@@ -33,3 +33,9 @@ pub const CLOCK_SKEW: Duration = Duration::from_secs(5);
 /// Replicas of a partition, and how long the ingest topic keeps records.
 pub const KAFKA_REPLICAS: u32 = 3;
 pub const KAFKA_RETENTION: Duration = Duration::from_secs(24 * 3600);
+
+/// Between this clock and a live store's. The alert `VivaceClockSkew` has the same threshold.
+pub const PEER_CLOCK_SKEW: Duration = Duration::from_secs(10);
+
+/// Live stores that are called or named, and servers of one address that are called.
+pub const CALLED_PEERS: usize = 32;

@@ -1,4 +1,4 @@
-//! `vivace doctor`: checks the host, the bucket and Kafka, and says what to change; see README.md.
+//! `vivace doctor`: checks the host, the bucket, Kafka and the peers, and says what to change; see README.md.
 
 mod bucket;
 mod command;
@@ -8,7 +8,9 @@ pub mod host;
 mod kafka;
 mod limits;
 mod needs;
+mod peers;
 mod permissions;
+mod shared_bucket;
 mod tempo_wal;
 
 pub use command::{ServerSetup, run};

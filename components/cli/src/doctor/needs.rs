@@ -1,10 +1,11 @@
-//! What a target needs of disks, the bucket and Kafka.
+//! What a target needs of disks, the bucket, Kafka and other processes.
 
 use std::path::PathBuf;
 
 use vivace_config::blocks::gateway::StateBackend;
 use vivace_config::blocks::live_store::LiveStore;
 use vivace_config::blocks::object_stores::StoreKind;
+use vivace_config::blocks::ring::KvStoreKind;
 use vivace_config::{Config, SCALABLE_SINGLE_BINARY};
 use vivace_kafka::TopicRights;
 
@@ -197,4 +198,66 @@ pub fn topics(config: &Config) -> Vec<Topic> {
     }
     topics.retain(|topic| !topic.name.is_empty());
     topics
+}
+
+/// Whether the target reads both the bucket and the block builders' offsets in Kafka.
+pub fn shared_bucket(config: &Config) -> bool {
+    let reads_offsets = |topic: &Topic| topic.group.as_deref() == Some("block-builder");
+    bucket(config).is_some() && topics(config).iter().any(reads_offsets)
+}
+
+pub fn gossip(config: &Config) -> bool {
+    let without_ring = [
+        "all",
+        "block-builder",
+        "backend-worker",
+        "compactor",
+        "gateway",
+    ];
+    !without_ring.contains(&config.target.as_str())
+        && config.live_store.ring.kvstore.store == KvStoreKind::Memberlist
+}
+
+/// Whether other processes find the target's gRPC address in a ring.
+pub fn is_called_by_ring(config: &Config) -> bool {
+    let targets = ["live-store", "sampler", SCALABLE_SINGLE_BINARY];
+    targets.contains(&config.target.as_str())
+}
+
+pub fn calls_live_stores(config: &Config) -> bool {
+    ["query-frontend", SCALABLE_SINGLE_BINARY].contains(&config.target.as_str())
+}
+
+/// The addresses in the configuration that the target calls, each with its key.
+pub fn peers(config: &Config) -> Vec<(String, &str)> {
+    let upstreams = &config.gateway.upstreams;
+    let lists: Vec<(String, &String)> = match config.target.as_str() {
+        "querier" => vec![(
+            "querier.frontend_worker.frontend_address".into(),
+            &config.querier.frontend_worker.frontend_address,
+        )],
+        "backend-worker" | "compactor" => vec![(
+            "backend_worker.backend_scheduler_addr".into(),
+            &config.backend_worker.backend_scheduler_addr,
+        )],
+        "gateway" => [
+            ("sampler_gateway", &upstreams.sampler_gateway),
+            ("distributor", &upstreams.distributor),
+            ("query_frontend", &upstreams.query_frontend),
+            ("backend_scheduler", &upstreams.backend_scheduler),
+        ]
+        .into_iter()
+        .flat_map(|(name, upstream)| {
+            let lists = [&upstream.http_address, &upstream.grpc_address];
+            lists.map(|list| (format!("gateway.upstreams.{name}"), list))
+        })
+        .collect(),
+        _ => Vec::new(),
+    };
+    let mut peers = Vec::new();
+    for (key, list) in lists {
+        let addresses = list.split(',').map(str::trim);
+        peers.extend((addresses.filter(|one| !one.is_empty())).map(|one| (key.clone(), one)));
+    }
+    peers
 }

@@ -6,6 +6,7 @@ mod message;
 mod net;
 mod node;
 mod seed;
+mod survey;
 #[cfg(test)]
 mod tests;
 mod values;
@@ -39,6 +40,7 @@ use seed::Seeds;
 use values::Values;
 
 pub use message::Member;
+pub use survey::Survey;
 
 /// This process as a member of a cluster.
 pub struct Gossip {

@@ -8,12 +8,34 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 use vivace_config::blocks::ring::KvStoreKind::Memberlist;
 use vivace_config::types::Duration as Pause;
-use vivace_ring::{InstanceState, PartitionState, RingSettings, Rings};
+use vivace_ring::{InstanceState, PartitionState, RingSettings, Rings, Survey};
 use vivace_shards::dns::TestServer;
 use vivace_testkit::asynchronous::eventually;
 use vivace_testkit::{free_address, has_ipv6};
 
 use crate::support::{Logs, Result, address, ids, live_store, settings};
+
+#[tokio::test]
+async fn a_survey_reads_the_ring_of_each_seed_without_joining() -> Result {
+    use std::io::ErrorKind;
+    let rings = Rings::start(settings(Memberlist, &[]))?;
+    rings.joined().await?;
+    rings.register(live_store("live-store-0", 9000)).await?;
+    let mut own = settings(Memberlist, &["127.0.0.1:1", &address(&rings)]);
+    let survey = Survey::take(&own, Duration::from_secs(60)).await?;
+    let [(_, Err(refused)), (_, Ok(live_stores))] = &survey.seeds[..] else {
+        panic!("{survey:?}");
+    };
+    assert_eq!(refused.kind(), ErrorKind::ConnectionRefused);
+    assert_eq!(live_stores[0].address, "127.0.0.1:9000");
+    assert_eq!(rings.members().map(|members| members.len()), Some(1));
+
+    own.memberlist.cluster_label = "other".into();
+    let survey = Survey::take(&own, Duration::from_secs(60)).await?;
+    let rejected = survey.seeds[1].1.as_ref().map_err(std::io::Error::kind);
+    assert_eq!(rejected.err(), Some(ErrorKind::UnexpectedEof));
+    Ok(())
+}
 
 #[tokio::test]
 async fn all_see_what_one_changes() -> Result {

@@ -61,6 +61,12 @@ impl Shard {
                 None => None,
             };
             if let Some(ahead) = &ahead {
+                if head.reached.is_none() && mirror.is_some_and(|one| one.follows_a_commit()) {
+                    tracing::error!(
+                        partition = partition.number,
+                        "a block builder has committed this partition in another bucket; continuing at its offset; queries of this bucket lack its blocks; all processes need the same storage.trace"
+                    );
+                }
                 self.report_skip(partition, &head, ahead).await;
             }
             let next = match (ahead, &head.reached) {

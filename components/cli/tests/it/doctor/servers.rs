@@ -6,8 +6,8 @@ use std::net::{TcpListener, TcpStream};
 use serde_json::Value;
 use vivace_cli::doctor::ServerSetup;
 use vivace_config::Source;
-use vivace_kafka::Kafka;
 use vivace_kafka::testing::{Cluster, Setup};
+use vivace_kafka::{CommittedOffset, Kafka};
 use vivace_shards::side;
 use vivace_storage::Storage;
 use vivace_testkit::{Process, Result, Tool, eventually, free_address, installed, servers};
@@ -146,6 +146,26 @@ fn servers_that_never_answer_fail_at_the_deadline() -> Result {
     Ok(())
 }
 
+#[test]
+fn configured_peers_are_called() -> Result {
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    let up = listener.local_addr()?;
+    let yaml = format!(
+        "querier: {{frontend_worker: {{frontend_address: '{up},127.0.0.1:1'}}}}
+memberlist: {{bind_addr: [127.0.0.1], join_members: ['127.0.0.1:1']}}
+ingest: {{kafka: {{address: '127.0.0.1:1', topic: t}}}}
+storage: {{trace: {{backend: local, local: {{path: /nonexistent}}}}}}"
+    );
+    let parts = [
+        "advertises 127.0.0.1:7946 for gossip",
+        "gossip seed at 127.0.0.1:1: nothing listens there",
+        "frontend_address at 127.0.0.1:1: nothing listens there",
+        &format!("frontend_address at {up}: answers"),
+    ];
+    assert_says(&doctor("-target=querier --timeout=4s", &yaml), 1, &parts);
+    Ok(())
+}
+
 /// Allows everybody everything on the topic `t` but writing, by a `CreateAcls` request of version 1.
 fn deny_write(cluster: &Cluster) -> Result {
     let acl = |operation, permission| {
@@ -208,5 +228,30 @@ live_store: {{wal: {{path: {data}}}, shutdown_marker_dir: {data}, ring: {{instan
     assert_says(&check("-target=live-store"), 0, &parts);
     let ends = side::handle()?.block_on(kafka.ends(&[0, 1, 2, 3]))?;
     assert!(ends.values().all(|end| *end == 0));
+
+    let blocks = format!(
+        "-target=querier -storage.trace.backend=local -storage.trace.local.path={data}/blocks"
+    );
+    assert_says(&check(&blocks), 0, &["no block builder has committed yet"]);
+    let topic = side::handle()?.block_on(kafka.topic())?;
+    let metadata = format!(
+        r#"{{"log":{},"generation":0,"overlapEnd":0,"writer":"other","renewed":0}}"#,
+        topic.key
+    );
+    let commits = [(
+        2,
+        CommittedOffset {
+            offset: 7,
+            metadata,
+        },
+    )]
+    .into();
+    eventually(patience, || {
+        let committed = side::handle()?.block_on(kafka.commit_all("block-builder", &commits));
+        Ok(committed.is_ok())
+    })?;
+    let parts = ["FAIL  shared bucket", "partitions {2} have stored blocks"];
+    assert_says(&check(&blocks), 1, &parts);
+    assert!(!folder.path().join("blocks").exists());
     Ok(())
 }
