@@ -28,7 +28,7 @@ use std::sync::Arc;
 use futures_util::FutureExt as _;
 use vivace_block::BlockMeta;
 use vivace_boxed::boxed;
-use vivace_engine::AnswerOptions;
+use vivace_engine::{AnswerOptions, Order};
 use vivace_model::TraceId;
 use vivace_protocol::internal::{
     Caller, Cost, Gap, Gaps, JobOutput, MetricsQuestion, QueryJob, Question, SearchQuestion,
@@ -406,7 +406,9 @@ impl ParentSearch {
                 options: AnswerOptions {
                     spans_per_set: 1,
                     limit,
-                    ..AnswerOptions::default()
+                    // Without an order, a search ends with candidates, whose parents may be in another block of the view.
+                    order: Order::Slowest,
+                    from: None,
                 },
             })
         });

@@ -272,11 +272,18 @@ fn a_search_finds_consumers_that_started_before_its_range_and_run_into_it() {
         let (producers, mut consumers): (Vec<_>, Vec<_>) = (0..150)
             .map(|number| message(1000 + number, "mail", start - 20, 600 + number / 120 * 3000))
             .unzip();
+        // These have the smaller IDs, and are orphans only within their block.
+        let (mut near_producers, split): (Vec<_>, Vec<_>) = (1..600)
+            .map(|id| message(id, "mail", start - 20, 1))
+            .unzip();
+        near_producers.push(message(600, "mail", start + 5, 0).0);
+        consumers.extend(split);
         (consumers.iter_mut()).for_each(|consumer| consumer.duration = 60 * SECOND);
         for location in [BLOCK, SpanLocation::Live] {
             let mut store = Store::default();
             store.add("all", BLOCK, &producers[..120], None).await;
             store.add("all", BLOCK, &producers[120..], None).await;
+            store.add("all", BLOCK, &near_producers, None).await;
             store.add("all", location, &consumers, None).await;
             let server = Server::start(store, 64 << 20, None).await?;
             for caller in [everyone(), shop_and_mail()] {
