@@ -8,6 +8,7 @@ use vivace_boxed::boxed;
 use vivace_config::blocks::ingest;
 #[cfg(feature = "sim")]
 use vivace_shards::sim;
+use vivace_shards::time::Instant;
 use vivace_shards::{Class, spawn};
 
 use crate::cluster::{Cluster, ClusterMember};
@@ -202,6 +203,11 @@ impl Kafka {
     /// covers all records that were acknowledged more than [`crate::limits::LEADER_UNCONFIRMED`] ago.
     pub fn unconfirmed_leader(&self, partition: u32) -> Option<String> {
         self.1.unconfirmed_cause(partition)
+    }
+
+    /// Asks the followers of the watched partitions now. If they respond, later requests go to the current leaders.
+    pub async fn refresh_leaders(&self) {
+        self.1.confirm_by_followers(self, Instant::now()).await;
     }
 
     /// Whether it is open, and more than the leader check has it.

@@ -207,7 +207,7 @@ impl LeaderCheck {
     }
 
     /// Returns whether all leaders that can be checked are confirmed.
-    async fn confirm_by_followers(&self, kafka: &Kafka, began: Instant) -> bool {
+    pub async fn confirm_by_followers(&self, kafka: &Kafka, began: Instant) -> bool {
         let mut responses = Responses::new();
         loop {
             let brokers = self.state().next_brokers(&responses);

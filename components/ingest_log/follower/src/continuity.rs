@@ -66,6 +66,21 @@ impl TopicPartition {
         next: u64,
         consumed: &Checkpoints,
     ) -> Result<Option<Divergence>, Error> {
+        match self.compare(next, consumed).await? {
+            // A deposed leader ends before the records that a consumer has got from its successor.
+            Some(Divergence::Truncated { .. }) => {
+                self.kafka.refresh_leaders().await;
+                self.compare(next, consumed).await
+            }
+            divergence => Ok(divergence),
+        }
+    }
+
+    async fn compare(
+        &self,
+        next: u64,
+        consumed: &Checkpoints,
+    ) -> Result<Option<Divergence>, Error> {
         let now = self.kafka.topic().await?;
         if now.key != self.topic.key {
             return Ok(Some(Divergence::Recreated(now)));

@@ -71,6 +71,28 @@ fn worlds(test: impl AsyncFn(World) + Copy + 'static) {
 }
 
 #[test]
+fn the_end_of_a_deposed_leader_is_no_truncation() {
+    worlds(async |world: World| {
+        world.topic.replicate();
+        world.write("ab").await;
+        // Another client than the one that writes, which follows the new leader at once.
+        let kafka = Kafka::simulated(world.topic.clone());
+        let (topic, number) = (kafka.open().await.unwrap(), 0);
+        kafka.watch_leaders(&[number]);
+        sleep(QUIET).await;
+        world.topic.depose_leader();
+        world.write("c").await;
+        let partition = TopicPartition {
+            kafka,
+            topic,
+            number,
+        };
+        let divergence = partition.divergence(3, &Checkpoints::default()).await;
+        assert_eq!(divergence.unwrap(), None);
+    });
+}
+
+#[test]
 fn gaps_are_passed_also_at_the_end() {
     worlds(async |world: World| {
         world.write("ab").await;

@@ -45,14 +45,19 @@ impl Cluster {
         let find = move |asker: &Asker| {
             let found = retry(settings.patience, |timeout| {
                 match first_record(&client, &settings.topic, partition, offset, timeout) {
-                    Ok(found) => Ok(found),
+                    Ok(Some(record)) => Ok(Ok(Some(record))),
                     // Retention or a truncation may have taken the offset since.
-                    Err(_) if !asker.range(partition)?.contains(&offset) => Ok(None),
+                    _ if !asker.range(partition)?.contains(&offset) => Ok(Ok(None)),
+                    // Another attempt of this consumer would go to the same broker.
+                    Ok(None) => Ok(Err(Failure::other(format!(
+                        "a broker ends partition {partition} before offset {offset}, which its leader has; it may be a former leader"
+                    )))),
                     Err(failure) => Err(failure),
                 }
             });
+            let found = found.and_then(|found| found);
             if found.is_err() {
-                // Its leader epochs may be those of a deleted topic.
+                // It may be at a deposed leader, or have the leader epochs of a deleted topic.
                 *slot = None;
             }
             found
