@@ -19,6 +19,7 @@ pods          the chart on a real kubelet: upgrades, rollbacks and kills under l
 alerts        the alerts and dashboards, around a real cluster and Prometheus
 packages      the image, the Compose files and the packages
 dist          the optimized build that is released
+hosts         three replicas and the microservices on separate hosts, through faults of the network
 brokers       three Kafka brokers and every component fail in turn
 crashes       new seeds: crashes of one process, three replicas and a cluster
 deletion      new seeds: no file has a redacted or expired trace
@@ -26,11 +27,11 @@ sampling      new seeds: samplers, their policies and their crashes
 seeds         new seeds: all other tests that take some
 properties    new seeds: the proptest properties
 fuzz          coverage-guided fuzzing of the parsers of untrusted input'
-timed_parts=(brokers crashes deletion sampling seeds properties fuzz)
+timed_parts=(hosts brokers crashes deletion sampling seeds properties fuzz)
 part_minutes_max=45
 total_minutes_max=220
 # The release that clusters are upgraded from.
-earlier_release=48818a7b
+earlier_release=e77e5609
 # More than any test takes in one round.
 seeds_between_rounds=100000
 
@@ -196,6 +197,8 @@ soak_pods() {
   build_earlier_release
   VIVACE_TEST_EARLIER_COMMIT="$earlier_release" deploy helm pods
 }
+
+soak_hosts() { build_binaries && VIVACE_BIN="$target/debug/vivace" ./deploy/hosts/test.sh; }
 
 soak_alerts() { deploy prometheus soak; }
 

@@ -127,6 +127,7 @@ fn check(block: &str, above: &str, sources: &[&str], server: &Server) -> Result 
     match comment.rsplit('/').next().unwrap_or_default() {
         "In addition to the block above" => verify("overlay", &[above, block]),
         "vivace.yaml" => verify("file", &[block]),
+        "cluster.yaml" => verify("file", &[block, "target: querier"]),
         "overrides.yaml" => {
             let main = format!("overrides: {{per_tenant_override_config: {file:?}}}");
             verify("overlay", &[&main])
