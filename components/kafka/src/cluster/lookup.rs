@@ -45,11 +45,13 @@ impl Cluster {
         let find = move |asker: &Asker| {
             let found = retry(settings.patience, |timeout| {
                 match first_record(&client, &settings.topic, partition, offset, timeout) {
-                    Ok(Some(record)) => Ok(Ok(Some(record))),
+                    Ok(Polled::Record(record)) => Ok(Ok(Some(record))),
+                    // Only offsets without a record follow, such as those of transaction markers.
+                    Ok(Polled::End(end)) if end > offset => Ok(Ok(None)),
                     // Retention or a truncation may have taken the offset since.
                     _ if !asker.range(partition)?.contains(&offset) => Ok(Ok(None)),
                     // Another attempt of this consumer would go to the same broker.
-                    Ok(None) => Ok(Err(Failure::other(format!(
+                    Ok(Polled::End(_)) => Ok(Err(Failure::other(format!(
                         "a broker ends partition {partition} before offset {offset}, which its leader has; it may be a former leader"
                     )))),
                     Err(failure) => Err(failure),
@@ -72,15 +74,12 @@ fn first_record(
     partition: u32,
     offset: u64,
     timeout: Duration,
-) -> Result<Option<KafkaRecord>, Failure> {
+) -> Result<Polled, Failure> {
     let queue = FetchQueue::new(client, topic, partition)?;
     // What the previous lookup has left.
     while !matches!(queue.poll(Duration::ZERO), Ok(None)) {}
     assign(client, topic, partition, offset)?;
     let polled = queue.poll(timeout);
     unassign(client, topic, partition)?;
-    match polled?.ok_or_else(Failure::timed_out)? {
-        Polled::Record(record) => Ok(Some(record)),
-        Polled::End(_) => Ok(None),
-    }
+    polled?.ok_or_else(Failure::timed_out)
 }
