@@ -8,6 +8,7 @@ use bytes::Bytes;
 use futures_util::future::join;
 use tokio::sync::Notify;
 use vivace_protocol::backend_work::Outcome;
+use vivace_shards::shutdown::Signal;
 use vivace_shards::time::{timeout, unix_nanos};
 use vivace_shards::{BoxError, breathe, rand};
 
@@ -16,7 +17,7 @@ use crate::compactors::worker_label;
 use crate::folder::Folder;
 use crate::jobs::{Job, SHARDS, Stage, Task, shard_of};
 use crate::lease::Held;
-use crate::limits::STOP_PATIENCE;
+use crate::limits::{START_WAIT, STOP_PATIENCE};
 use crate::metrics::{Counts, Metrics, label};
 use crate::state::{Asking, State};
 use crate::status::{RedactionWait, Role};
@@ -49,6 +50,8 @@ pub(crate) struct Inner {
     pub unrecorded: Unrecorded,
     pub indexer: TraceIndexer,
     role: RefCell<Role>,
+    /// Set when this instance first becomes active, or finds a reason to stand by.
+    has_role: Signal,
 }
 
 /// Unix nanoseconds.
@@ -80,6 +83,7 @@ impl Inner {
             role: RefCell::new(Role::StandingBy {
                 holder: "no instance holds the lease yet".to_owned(),
             }),
+            has_role: Signal::new(),
             config,
             deps,
         }
@@ -87,6 +91,11 @@ impl Inner {
 
     pub(crate) fn role(&self) -> Role {
         self.role.borrow().clone()
+    }
+
+    /// The process is ready before its scheduler has looked at the lease. After [`START_WAIT`] the instance counts as on standby.
+    pub(crate) async fn wait_for_role(&self) {
+        let _ = timeout(START_WAIT, self.has_role.wait()).await;
     }
 
     pub(crate) fn check_open(&self) -> Result<(), SchedulerRefusal> {
@@ -108,12 +117,14 @@ impl Inner {
             jobs
         );
         *self.role.borrow_mut() = Role::Active;
+        self.has_role.trigger("the role is known");
     }
 
     /// Another instance gives out the jobs.
     pub(crate) fn stand_by(&self, holder: String) {
         let role = Role::StandingBy { holder };
         let before = self.role.replace(role.clone());
+        self.has_role.trigger("the role is known");
         if let Role::StandingBy { holder } = role
             && !matches!(before, Role::StandingBy { holder: known } if known == holder)
         {

@@ -111,6 +111,9 @@ pub const RETENTION_WHEN_FULL: Duration = Duration::from_secs(5 * 60);
 pub const RETRY_FIRST: Duration = Duration::from_secs(1);
 pub const RETRY_MOST: Duration = Duration::from_secs(15);
 
+/// How long a redaction waits for a scheduler that has just started to acquire its lease and load its jobs.
+pub const START_WAIT: Duration = Duration::from_secs(10);
+
 /// Time for writing the state when the process stops.
 pub const STOP_PATIENCE: Duration = Duration::from_secs(8);
 

@@ -45,6 +45,7 @@ impl Scheduler {
         dry_run: bool,
     ) -> Result<Submitted, SchedulerRefusal> {
         check(&criteria).map_err(SchedulerRefusal::Invalid)?;
+        self.inner.wait_for_role().await;
         if !is_extended(&criteria) {
             return self.submit(tenant, criteria, dry_run, false).await;
         }
@@ -79,6 +80,7 @@ impl Scheduler {
         dry_run: bool,
     ) -> Result<Submitted, SchedulerRefusal> {
         check(&criteria).map_err(SchedulerRefusal::Invalid)?;
+        self.inner.wait_for_role().await;
         self.inner.check_open()?;
         self.inner.cancel_dry_run(tenant);
         if is_extended(&criteria) {

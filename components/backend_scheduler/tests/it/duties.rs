@@ -374,6 +374,29 @@ fn a_redaction_of_many_blocks_leaves_the_lease_small() {
 }
 
 #[test]
+fn a_redaction_waits_for_a_scheduler_that_has_just_started() {
+    for counts in [false, true] {
+        let world = Rc::new(World::default());
+        world.add("t", 5 * HOUR, false);
+        world.poll();
+        let main = move || {
+            let scheduler = scheduler(&world, config("a"));
+            async move {
+                spawn(Class::Background, scheduler.clone().run(pending())).detach();
+                assert_ne!(scheduler.status().role, Role::Active);
+                let submitted = match counts {
+                    true => scheduler.count_and_redact("t", ids(), false).await?,
+                    false => scheduler.redact("t", ids(), false).await?,
+                };
+                assert_eq!(submitted.jobs, 1);
+                Ok(())
+            }
+        };
+        assert_eq!(Sim::new(1).run(main).unwrap(), Ended::Finished);
+    }
+}
+
+#[test]
 fn another_instance_stands_by() {
     let sim = Sim::new(1);
     let second = sim.add_process("b", 1);
