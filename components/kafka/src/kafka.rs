@@ -141,7 +141,7 @@ impl Kafka {
 
     /// Writes a record, whose bytes may come in pieces. Returns its offset once it is on all replicas that are in sync.
     ///
-    /// Dropping the future does not take the record back.
+    /// To be called on a shard. Dropping the future does not take the record back.
     ///
     /// # Errors
     /// After one the record may be in the topic all the same, if it was sent.
@@ -152,7 +152,12 @@ impl Kafka {
         key: &str,
         record: Vec<Bytes>,
     ) -> Result<u64, ProduceError> {
-        either!(self, client => client.produce(partition, key, record).await)
+        let written = either!(self, client => client.produce(partition, key, record).await);
+        if let Err(ProduceError::Timeout { .. }) = written {
+            // A deposed leader takes records and never acknowledges them, and the retry would go to it again.
+            self.watch_leaders(&[partition]);
+        }
+        written
     }
 
     /// Reads a partition from an offset on. The offset belongs to the topic that [`Kafka::open`] or [`Kafka::topic`] returned last.
@@ -190,7 +195,7 @@ impl Kafka {
     }
 
     /// From now on, this client and its readers follow a change of these partitions' leaders even if the old leader still answers.
-    /// To be called on a shard. [`Kafka::read`] does it for its partition.
+    /// To be called on a shard. [`Kafka::read`] does it for its partition, and so does a write that times out.
     pub fn watch_leaders(&self, partitions: &[u32]) {
         if self.1.watch(partitions) {
             let kafka = self.clone();
@@ -227,6 +232,11 @@ impl Kafka {
     /// Tells the consumers of a partition that wait for records below `end` where its leader is.
     pub(crate) fn recover_stalled_consumers(&self, partition: u32, end: u64, leader: BrokerId) {
         either!(self, client => client.recover_stalled_consumers(partition, end, leader));
+    }
+
+    /// Has the producer and the clients of lookups and consumer groups read the metadata of a broker.
+    pub(crate) fn refresh_other_clients(&self, broker: BrokerId) {
+        either!(self, client => client.refresh_other_clients(broker));
     }
 
     /// The first record at or after an offset. None if there is none up to the end of the log, or the offset is outside the log.

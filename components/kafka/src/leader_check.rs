@@ -112,6 +112,12 @@ impl State {
         (replicas.followers.iter()).any(|broker| self.history(*broker).has_responded)
     }
 
+    /// A broker that knows that another one is out of sync, and so may have been deposed as a leader or a group coordinator.
+    fn leader_of_under_replicated(&self) -> Option<BrokerId> {
+        let mut all = self.replicas.values();
+        all.find_map(|one| one.leader.filter(|_| one.followers.len() + 1 < one.count))
+    }
+
     fn unconfirmed_cause(&self, partition: u32) -> Option<String> {
         let (watched, replicas) = (
             self.watched.get(&partition)?,
@@ -196,6 +202,9 @@ impl LeaderCheck {
         while kafka.is_in_use() {
             let began = Instant::now();
             let is_settled = self.confirm_by_followers(kafka, began).await;
+            if let Some(leader) = self.state().leader_of_under_replicated() {
+                kafka.refresh_other_clients(leader);
+            }
             self.check_ends(kafka).await;
             self.state().report(kafka.topic_name());
             sleep(match is_settled {

@@ -64,6 +64,9 @@ pub const TOPIC_MISSING: Duration = Duration::from_secs(1);
 /// Requests under way, such as for offsets: each holds a thread of the side runtime.
 pub const REQUESTS: usize = 4;
 
+/// How many of those may wait for a group coordinator. Readers need the others to go on while it is away.
+pub const GROUP_REQUESTS: usize = 2;
+
 /// Callers that wait for the ends of partitions; further ones are refused.
 pub const ENDS_WAITING: usize = 10_000;
 

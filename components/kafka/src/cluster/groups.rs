@@ -67,7 +67,10 @@ impl Cluster {
         request: impl FnOnce(&Asker, &Client) -> Result<T, Failure> + Send + 'static,
     ) -> Result<T, Error> {
         let (client, name) = (self.group_client(group).await?, group.to_owned());
+        let place = Arc::clone(&self.group_places).acquire_owned().await;
+        let place = place.map_err(|_| Error::Closed)?;
         let request = move |asker: &Asker| {
+            let _place = place;
             request(asker, &client).map_err(|failure| Failure {
                 text: format!("consumer group `{name}`: {failure}"),
                 ..failure
@@ -87,6 +90,7 @@ impl Cluster {
             return Ok(Arc::clone(client));
         }
         let client = self.client("offsets", self.settings.group(group)).await?;
+        self.other_clients.add(Arc::downgrade(&client));
         if groups.len() == GROUPS {
             discard(groups.pop_first());
         }

@@ -38,7 +38,11 @@ impl Cluster {
         let mut slot = turn.map_err(|_| self.error(OPERATION, Failure::timed_out()))?;
         let client = match slot.take() {
             Some(client) => client,
-            None => self.client("lookup", self.settings.lookup()).await?,
+            None => {
+                let client = self.client("lookup", self.settings.lookup()).await?;
+                self.other_clients.add(Arc::downgrade(&client));
+                client
+            }
         };
         *slot = Some(Arc::clone(&client));
         let settings = Arc::clone(&self.settings);

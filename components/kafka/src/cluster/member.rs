@@ -192,6 +192,7 @@ impl ClusterMember {
             Ok(known)
         };
         let client = cluster.make(make).await?;
+        cluster.other_clients.add(client.clone());
         Ok(Self(Arc::new(Inner {
             cluster: Arc::clone(cluster),
             shared,

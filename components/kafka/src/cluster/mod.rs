@@ -20,6 +20,7 @@ mod native;
 mod oauth;
 mod producer;
 mod reader;
+mod refresh;
 mod service;
 mod settings;
 mod topic;
@@ -53,13 +54,14 @@ pub use member::ClusterMember;
 use naming::Naming;
 use producer::Producer;
 pub use reader::ClusterReader;
+use refresh::OtherClients;
 use service::{Desk, Service};
 use settings::Settings;
 use topic::TopicInfo;
 
 use crate::error::Error;
 use crate::leader_check::{BrokerId, ReplicasByPartition};
-use crate::limits::{LOG_PAUSE, LOGS, REQUESTS};
+use crate::limits::{GROUP_REQUESTS, LOG_PAUSE, LOGS, REQUESTS};
 use crate::member::CommittedOffset;
 use crate::record::{PartitionEnd, TopicMetadata};
 
@@ -82,7 +84,10 @@ pub struct Cluster {
     /// Apart from `ends`, whose requests wait for leaders.
     available_ends: Arc<Ends<PartitionEnd>>,
     groups: Groups,
+    /// A request to a group coordinator takes one of these before one of `places`.
+    group_places: Arc<Semaphore>,
     lookup: Lookup,
+    other_clients: OtherClients,
     known: Mutex<TopicInfo>,
     naming: Naming,
     /// The topic when it was looked at last, for readers.
@@ -118,7 +123,9 @@ impl Cluster {
             ends: Arc::default(),
             available_ends: Arc::default(),
             groups: Groups::default(),
+            group_places: Arc::new(Semaphore::new(GROUP_REQUESTS)),
             lookup: Lookup::default(),
+            other_clients: OtherClients::default(),
             known: Mutex::default(),
             naming: Naming::default(),
             seen: tokio::sync::Mutex::default(),

@@ -16,10 +16,13 @@ use vivace_shards::mailbox::{Promise, Reply, oneshot};
 
 use super::context::Context;
 use super::failure::Failure;
-use super::native::token;
+use super::native::{admin, token};
 use super::oauth::Token;
+use super::refresh::RefreshMetadata;
 use super::settings::Settings;
 use crate::buffer::Buffered;
+use crate::leader_check::BrokerId;
+use crate::limits::FOLLOWER_TIMEOUT;
 
 /// The offset of a record that is acknowledged, or why it is not.
 pub type Delivered = KafkaResult<i64>;
@@ -158,6 +161,12 @@ impl Producer {
     /// Waits for all records. Blocks.
     pub fn flush(&self, timeout: Duration) -> KafkaResult<()> {
         self.client.flush(timeout)
+    }
+}
+
+impl RefreshMetadata for Producer {
+    fn refresh_metadata(&self, topic: &str, broker: BrokerId) {
+        let _ = admin::replicas(self.client.client(), topic, Some(broker), FOLLOWER_TIMEOUT);
     }
 }
 

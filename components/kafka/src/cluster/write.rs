@@ -120,6 +120,7 @@ impl Cluster {
             Error::Closed => ProduceError::Canceled,
             error => other(error),
         })?;
+        self.other_clients.add(Arc::downgrade(&made));
         let mut producer = self
             .producer
             .write()

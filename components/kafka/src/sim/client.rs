@@ -106,6 +106,9 @@ impl SimClient {
         }
     }
 
+    /// Its writes and commits find the current leader by themselves.
+    pub fn refresh_other_clients(&self, _broker: BrokerId) {}
+
     /// Where a partition ends according to the broker that this client takes for its leader.
     fn end(&self, state: &State, partition: u32) -> Option<PartitionEnd> {
         state.end_for(partition, self.known_elections.load(Relaxed))

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use rdkafka::bindings as native;
 use rdkafka::bindings::rd_kafka_admin_op_t as Operation;
-use rdkafka::client::Client;
+use rdkafka::client::{Client, ClientContext};
 use xxhash_rust::xxh64::xxh64;
 
 use super::{Event, Owned, failed, millis, read, response, text};
@@ -48,7 +48,7 @@ unsafe fn entries<'a, T>(list: *mut *const T, len: usize) -> &'a [*const T] {
 
 /// Sends a request and waits for its answer.
 fn ask(
-    client: &Client<Context>,
+    client: &Client<impl ClientContext>,
     operation: Operation,
     timeout: Duration,
     send: impl FnOnce(Options, Queue),
@@ -78,7 +78,7 @@ fn ask(
 
 /// Gives the description of a topic to `take`; it lives during that call. None: there is no such topic.
 fn with_description<T>(
-    client: &Client<Context>,
+    client: &Client<impl ClientContext>,
     topic: &str,
     broker: Option<BrokerId>,
     with_rights: bool,
@@ -172,7 +172,7 @@ pub fn inspect(
 /// Asks one broker (None: any). The client takes the leaders of the response for itself, unless it knows later ones. Empty if there
 /// is no such topic.
 pub fn replicas(
-    client: &Client<Context>,
+    client: &Client<impl ClientContext>,
     topic: &str,
     broker: Option<BrokerId>,
     timeout: Duration,
