@@ -14,8 +14,7 @@ use vivace_shards::time::unix_nanos;
 use crate::config::nanos;
 use crate::source::TraceSourceError;
 
-/// Names the gaps of every partial HTTP answer, also where the body has no field for them.
-pub(crate) const HEADER: HeaderName = HeaderName::from_static("x-vivace-partial");
+pub(crate) const HEADER: HeaderName = HeaderName::from_static(Gap::HEADER);
 
 /// The gaps of one query over one tenant. Its jobs add to them while they run; clones share them.
 #[derive(Clone, Debug, Default)]

@@ -26,6 +26,11 @@ pub enum Gap {
     Block(Uuid),
 }
 
+impl Gap {
+    /// Names the gaps of every partial HTTP response, also where the body has no field for them.
+    pub const HEADER: &str = "x-vivace-partial";
+}
+
 /// The gaps of one answer, each with its cause. Empty: the answer is complete. Displays as the `message` of a `PARTIAL` answer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Gaps {

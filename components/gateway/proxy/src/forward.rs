@@ -12,6 +12,7 @@ use vivace_config::Config;
 use vivace_config::tenant::METADATA_KEY;
 use vivace_limits::Throttle;
 use vivace_protocol::access::{Endpoint, Form, Grant, Need, Tenants};
+use vivace_protocol::internal::Gap;
 use vivace_shards::grpc::{Code, Status};
 use vivace_shards::http::client::{Client, Error};
 use vivace_shards::http::{Body, BodyError, Rejection, RequestContext, Response, ResponseBody};
@@ -162,10 +163,13 @@ impl Inner {
                 | Need::SamplingRead
                 | Need::OverridesRead
         );
-        let mut is_last = false;
+        let (mut is_last, mut partial) = (false, None);
         loop {
             let attempt = attempt(upstream, &lease, request, must_verify).await;
             let (result, may_repeat) = match &attempt {
+                Attempt::Answered(answer, _) if lacks_shared_service(answer) => {
+                    ("unavailable", is_read)
+                }
                 Attempt::Answered(answer, _) if !is_unavailable(answer) => ("answered", false),
                 // A change of policies or overrides may have been made all the same. Spans that arrive twice are counted once.
                 Attempt::Answered(..) => (
@@ -205,9 +209,20 @@ impl Inner {
                 let is_cut = matches!(attempt, Attempt::Unsent(_) | Attempt::Lost(_));
                 let other = upstream.choose(Some(lease.address()));
                 if let Some(next) = other.or_else(|| upstream.choose(None).filter(|_| is_cut)) {
-                    lease = next;
+                    let first = std::mem::replace(&mut lease, next);
+                    if let Attempt::Answered(answer, client) = attempt
+                        && answer.status().is_success()
+                        && !is_unavailable(&answer)
+                    {
+                        partial = Some((answer, (first, client)));
+                    }
                     continue;
                 }
+            }
+            // A partial result is better than a failure of the second instance. Its 404 is a complete result.
+            let has_result = matches!(&attempt, Attempt::Answered(answer, _) if answer.status().is_success() || answer.status() == StatusCode::NOT_FOUND);
+            if let Some(partial) = partial.filter(|_| !has_result) {
+                return Ok(partial);
             }
             // Clients are not told the addresses of components.
             return match attempt {
@@ -251,6 +266,14 @@ fn has_code(answer: &http::Response<Body>, code: Code) -> bool {
 
 fn is_unavailable(answer: &http::Response<Body>) -> bool {
     answer.status() == StatusCode::SERVICE_UNAVAILABLE || has_code(answer, Code::Unavailable)
+}
+
+/// Whether a result is partial because its query frontend reaches no Kafka or no bucket, which another one may. Other gaps, such as a
+/// corrupt block or a lagging sampler, are the same everywhere.
+fn lacks_shared_service(answer: &http::Response<Body>) -> bool {
+    let names = answer.headers().get(Gap::HEADER).map(HeaderValue::to_str);
+    let is_named = |names: &str, gap: Gap| names.split(", ").any(|name| name == gap.to_string());
+    matches!(names, Some(Ok(names)) if is_named(names, Gap::LiveData) || is_named(names, Gap::AllBlocks))
 }
 
 pub(crate) fn unavailable(text: impl Into<String>) -> Rejection {

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use http::{Request, StatusCode};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use vivace_protocol::access::table;
+use vivace_protocol::internal::Gap;
 use vivace_shards::dns::TestServer;
 use vivace_shards::grpc::Code;
 use vivace_shards::grpc::client::CallOptions;
@@ -265,6 +266,35 @@ fn requests_are_spread_and_failing_instances_rest() {
                 .starts_with(r#"{"code":14, "message":"the distributor is unavailable""#),
             "{answer:?}"
         );
+        Ok(())
+    });
+}
+
+#[test]
+fn a_result_without_kafka_or_the_bucket_is_retried_and_kept_if_that_fails() {
+    on_shard(|| async {
+        for (gap, other_status, is_retried, is_partial) in [
+            (Gap::LiveData, StatusCode::OK, true, false),
+            (Gap::AllBlocks, StatusCode::OK, true, false),
+            (Gap::LiveData, StatusCode::SERVICE_UNAVAILABLE, true, true),
+            (Gap::LiveData, StatusCode::TOO_MANY_REQUESTS, true, true),
+            (Gap::Partition(0), StatusCode::OK, false, true),
+        ] {
+            let first = component(verifier(NEW, true))?;
+            let other = component(verifier(NEW, true))?;
+            first.gap.set(Some(gap));
+            other.status.set(other_status);
+            let gateway = gateway(&format!("{},{}", first.address, other.address))?;
+            let search = Request::get("/api/search");
+            let answer = gateway.send("all", search, "").await?;
+            let found = (
+                answer.status(),
+                first.served.get(),
+                other.served.get() == 1,
+                answer.headers().contains_key(Gap::HEADER),
+            );
+            assert_eq!(found, (StatusCode::OK, 1, is_retried, is_partial), "{gap}");
+        }
         Ok(())
     });
 }

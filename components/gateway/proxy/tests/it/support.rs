@@ -10,7 +10,7 @@ use vivace_config::Config;
 use vivace_distributor::HttpReceiver;
 use vivace_gateway_proxy::{AssertionVerifier, ClusterKeys, ReverseProxy, Upstreams};
 use vivace_protocol::access::{Endpoint, Grant, Need, Part, Tenants, table};
-use vivace_protocol::internal::Policy;
+use vivace_protocol::internal::{Gap, Policy};
 use vivace_shards::grpc::{Call, Sender, Server};
 use vivace_shards::http::client::{Client, Version};
 use vivace_shards::http::{
@@ -70,6 +70,8 @@ pub struct Running {
     /// Requests that have reached a handler.
     pub served: Rc<Cell<u32>>,
     pub status: Rc<Cell<StatusCode>>,
+    /// What its responses lack.
+    pub gap: Rc<Cell<Option<Gap>>>,
     _task: Task<()>,
 }
 
@@ -84,6 +86,7 @@ fn run(
         address: listener.local_addr()?,
         served,
         status,
+        gap: Rc::default(),
         _task: spawn(Class::Query, async {
             serve(listener, router, ServerOptions::default(), Signal::new())
                 .await
@@ -113,7 +116,8 @@ pub fn component(authority: Rc<dyn Authority>) -> Result<Running> {
 
 /// Answers with what it has got, a line each: grant, method and target, header names, body.
 pub fn component_at(address: &str, authority: Rc<dyn Authority>) -> Result<Running> {
-    run(address, |served, status| {
+    let gap = Rc::<Cell<Option<Gap>>>::default();
+    let running = run(address, |served, status| {
         let mut router = Router::new(Rc::new(TableGate::new(authority, "")));
         let paths = [
             "/api/search",
@@ -122,7 +126,7 @@ pub fn component_at(address: &str, authority: Rc<dyn Authority>) -> Result<Runni
             table::OTLP_HTTP,
         ];
         for path in paths {
-            let (served, status) = (Rc::clone(&served), Rc::clone(&status));
+            let (served, status, gap) = (Rc::clone(&served), Rc::clone(&status), Rc::clone(&gap));
             router = router.route(
                 Methods::Any,
                 path,
@@ -139,7 +143,12 @@ pub fn component_at(address: &str, authority: Rc<dyn Authority>) -> Result<Runni
                         names.join(" "),
                         String::from_utf8_lossy(&body).into_owned(),
                     ];
-                    response::text(status.get(), lines.join("\n"))
+                    let mut response = response::text(status.get(), lines.join("\n"));
+                    if let Some(gap) = gap.get() {
+                        let name = gap.to_string().parse().unwrap();
+                        response.headers_mut().insert(Gap::HEADER, name);
+                    }
+                    response
                 },
             );
         }
@@ -160,7 +169,8 @@ pub fn component_at(address: &str, authority: Rc<dyn Authority>) -> Result<Runni
                 Ok(())
             });
         Ok(router.mount_grpc(grpc))
-    })
+    })?;
+    Ok(Running { gap, ..running })
 }
 
 /// A gateway whose components are all at these addresses. It takes writes of 1,000 bytes.
