@@ -113,7 +113,7 @@ impl Planner {
         let stored = querier.units(job, view, self.target, workers.count());
         let mut stored = stored.await.map_err(failed)?;
         drop(timer);
-        let until = starts_until(job, &plan);
+        let until = starts_until(job, &plan).min(self.view.searched_until);
         stored.retain(|unit| unit.oldest <= until);
         let share = workers.count() / self.view.live.len().max(1);
         let live = self

@@ -33,6 +33,7 @@ const UNSETTLED: &str =
     "blocks that an earlier release started are still being written; retry shortly";
 
 /// A view. Its live data is read when a job needs it.
+#[derive(Clone)]
 pub(super) struct QueryView {
     pub stored: TenantView,
     pub live: Vec<LivePart>,
@@ -42,6 +43,8 @@ pub(super) struct QueryView {
     pub listed: Countable,
     /// What was hidden before the blocklist was taken. If that has been released since, these blocks may still have the traces.
     pub hidden: Option<Arc<RunningRedaction>>,
+    /// Unix nanoseconds. Blocks that begin later get no jobs of their own, and only complete the traces that others have.
+    pub searched_until: u64,
 }
 
 impl QueryView {
@@ -51,10 +54,7 @@ impl QueryView {
         let tenant = Arc::clone(&self.stored.tenant);
         Self {
             stored: TenantView::new(tenant, Vec::new(), blocks, 0, u64::MAX),
-            live: self.live.clone(),
-            coverage: Rc::clone(&self.coverage),
-            listed: self.listed.clone(),
-            hidden: self.hidden.clone(),
+            ..self.clone()
         }
     }
 
@@ -164,6 +164,7 @@ impl Inner {
         }
         coverage.lacks(&gaps)?;
         Ok(Rc::new(QueryView {
+            searched_until: u64::MAX,
             stored,
             live,
             coverage: Rc::new(coverage),
