@@ -58,6 +58,11 @@ impl Worker {
                 block: input,
                 source,
             })?;
+            let meta = match meta {
+                // A single process selects blocks at their commit, which comes just before they are published.
+                None => self.published(tenant, input).await?,
+                meta => meta,
+            };
             metas.push(meta.ok_or(Error::NotThere { block: input })?);
         }
         // An earlier attempt may have had traces that this one leaves out.

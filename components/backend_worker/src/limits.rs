@@ -71,7 +71,7 @@ pub const ANCESTORS: usize = 8;
 /// Blocks that are marked or deleted at once.
 pub const BLOCKS_AT_ONCE: usize = 8;
 
-/// How long a redaction waits for a new block to be published, and how often it looks.
+/// How long a job waits for a new block to be published, and how often it looks.
 pub const PUBLISH_PATIENCE: Duration = Duration::from_secs(10);
 pub const PUBLISH_LOOK: Duration = Duration::from_millis(100);
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 use futures_util::FutureExt as _;
-use futures_util::future::{LocalBoxFuture, pending, ready};
+use futures_util::future::{LocalBoxFuture, join, pending, ready};
 use uuid::Uuid;
 use vivace_block::keys::{BlockObject, block_object};
 use vivace_block_writer::compactor::output_id;
@@ -16,6 +16,7 @@ use vivace_shards::sim::{self, Ended, Sim};
 use vivace_shards::time::sleep;
 use vivace_storage::sim::{Effect, Fault, Operation, SimStore};
 
+use crate::error::Error;
 use crate::limits::{PUBLISH_ATTEMPTS, REPORT_ATTEMPTS};
 use crate::retain::now;
 use crate::testing::context_and_querier;
@@ -149,6 +150,33 @@ fn reports_and_publications_are_not_retried_for_ever() {
             assert!(storage.find_meta("t", meta.block_id).await?.is_none());
             storage.publish_merged(meta).await?;
         }
+        Ok(())
+    });
+    assert_eq!(ended.unwrap(), Ended::Finished);
+}
+
+#[test]
+fn a_merge_waits_for_an_input_that_is_about_to_be_published() {
+    let ended = Sim::new(1).run(|| async {
+        let (context, querier) = context_and_querier("")?;
+        let store = sim::durable(SimStore::new).ok_or("not simulated")?;
+        let (block, absent) = (Uuid::from_u128(1), Uuid::from_u128(2));
+        let json = format!(r#"{{"format":"vParquet5","blockID":"{block}","tenantID":"t"}}"#);
+        store.insert(&block_object("t", block, BlockObject::FreshMeta), json);
+        let config = Config {
+            settle: Duration::ZERO,
+            finish: Duration::ZERO,
+        };
+        let worker = Worker::new(config, context.clone(), querier, None);
+        let publish = async {
+            sleep(Duration::from_secs(1)).await;
+            context.storage.publish("t", block).await
+        };
+        let (merged, published) = join(worker.compact("t", &[block, absent]), publish).await;
+        published?;
+        let has_found_the_first =
+            matches!(merged, Err(Error::NotThere { block }) if block == absent);
+        assert!(has_found_the_first, "{merged:?}");
         Ok(())
     });
     assert_eq!(ended.unwrap(), Ended::Finished);

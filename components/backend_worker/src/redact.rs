@@ -73,7 +73,11 @@ impl Worker {
     }
 
     /// The meta of a block, once everybody sees it. None: there is no such block any more.
-    async fn published(&self, tenant: &str, block: Uuid) -> Result<Option<BlockMeta>, Error> {
+    pub(crate) async fn published(
+        &self,
+        tenant: &str,
+        block: Uuid,
+    ) -> Result<Option<BlockMeta>, Error> {
         let (storage, started) = (&self.context.storage, Instant::now());
         loop {
             // First: what is listed then and not settled after it is on its way.
