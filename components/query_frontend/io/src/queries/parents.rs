@@ -15,13 +15,10 @@
 //!
 //! The query then runs on the wider view. It counts only the spans of its range, so no job, cache or message differs.
 //!
-//! A search for any traces first runs on the view of its range, and takes only traces whose root starts in the range. These have no
-//! earlier parents, so the search ends without a sample if they fill its limit.
-//!
 //! HIDDEN: both queries run as the caller, and the limits that apply to a restricted reader count only what these have found. So a
 //! hidden span adds no block, and makes no result partial.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -83,9 +80,6 @@ const SERVICE: &str = "resource.service.name";
 
 /// Stands for the service of the orphans in traces that are in progress at the range's start. It is no service's condition.
 const IN_PROGRESS: &str = "";
-
-/// Takes the output of a job, and returns what the query's result gets of it.
-type KeepOutput = dyn Fn(JobOutput) -> Result<Option<JobOutput>, TraceSourceError>;
 
 /// A search or a metrics query, with the view of its range.
 pub(super) struct RangeQuery {
@@ -266,46 +260,14 @@ impl ParentSearch {
 
     /// Widens the view, and evaluates the query on it.
     async fn run(self, query: RangeQuery) -> Result<(), TraceSourceError> {
-        let has_every_match = match &query.job.question {
-            // Hidden spans decide whether there are earlier blocks, and must not choose the traces that a limit lets through.
-            Question::Search(search)
-                if search.options.enough().is_some() && !self.caller.policy.is_restricted() =>
-            {
-                self.search_traces_with_root_in_range(&query).await?
-            }
-            _ => false,
-        };
         QueryStats::current().add_strategy("orphan_sample");
         let view = self.wider_view(&query).await?;
-        if has_every_match && view.stored.blocks.len() == query.view.stored.blocks.len() {
-            return Ok(());
-        }
         if let Some(remembered) = &query.remembered {
             remembered.set(&self.caller.tenant, view.clone());
         }
         (self.inner)
             .evaluate(query.job, view, query.target, self.stages)
             .await
-    }
-
-    /// Gives the search those matches of the range's view whose root starts in the range. Returns whether it has found no others.
-    #[boxed]
-    async fn search_traces_with_root_in_range(
-        &self,
-        query: &RangeQuery,
-    ) -> Result<bool, TraceSourceError> {
-        let (start, has_no_others) = (*query.range.start(), Rc::new(Cell::new(true)));
-        let kept_all = Rc::clone(&has_no_others);
-        let keep = move |output| {
-            let mut found = taken(output, traces)?;
-            let count = found.len();
-            found.retain(|trace| !trace.root_service.is_empty() && trace.start_unix_nano >= start);
-            kept_all.update(|all| all && found.len() == count);
-            Ok(Some(JobOutput::Traces(found)))
-        };
-        let search = (Arc::clone(&query.job), query.target);
-        self.run_stages(&query.view, search, Rc::new(keep)).await?;
-        Ok(has_no_others.get())
     }
 
     #[boxed]
@@ -410,10 +372,9 @@ impl ParentSearch {
                 memory.grows(partials.memory_bytes()).map_err(failed)?;
                 all.push(partials);
             }
-            Ok(None)
+            Ok(())
         };
-        let counting = (counting, self.inner.metrics.target_bytes);
-        self.run_stages(view, counting, Rc::new(keep)).await?;
+        self.run_sample(view, counting, Rc::new(keep)).await?;
         let metrics = plan.metrics().expect("the question is a metrics query");
         let ((all, _memory), mut merged) = (found.take(), metrics.no_partials());
         for partials in all {
@@ -459,15 +420,14 @@ impl ParentSearch {
             while kept.len() > limit as usize {
                 kept.pop_last();
             }
-            Ok(None)
+            Ok(())
         };
         // The orphans of later blocks start after the start of the range, so the other sample has them.
         let view = Rc::new(QueryView {
             searched_until: start,
             ..QueryView::clone(view)
         });
-        let search = (search, self.inner.metrics.target_bytes);
-        self.run_stages(&view, search, Rc::new(keep)).await?;
+        self.run_sample(&view, search, Rc::new(keep)).await?;
         let found = found.take();
         Ok((!found.is_empty()).then(|| SampledOrphans {
             service: IN_PROGRESS.to_owned(),
@@ -487,20 +447,23 @@ impl ParentSearch {
         }
     }
 
-    /// Evaluates a job in parts of `target` bytes. They are stages of the query, so they wait for their turn and are retried like its own.
+    /// Gives `keep` the output of each job of a sample. The jobs are stages of the query, so they wait for their turn and are
+    /// retried like its own.
     #[boxed]
-    async fn run_stages(
+    async fn run_sample(
         &self,
         view: &Rc<QueryView>,
-        (asked, target): (Arc<QueryJob>, u64),
-        keep: Rc<KeepOutput>,
+        sampling: Arc<QueryJob>,
+        keep: Rc<dyn Fn(JobOutput) -> Result<(), TraceSourceError>>,
     ) -> Result<(), TraceSourceError> {
-        let jobs = self.inner.jobs(asked, Rc::clone(view), target, Some);
+        let target = self.inner.metrics.target_bytes;
+        let jobs = self.inner.jobs(sampling, Rc::clone(view), target, Some);
         let keeping = |FrontendJob { bytes, run, .. }: FrontendJob<Option<JobOutput>>| {
             let keep = Rc::clone(&keep);
             job(bytes, LatestStart::Unbounded, async move || {
                 let (output, cost) = run().await?;
-                Ok((output.map(&*keep).transpose()?.flatten(), cost))
+                output.map(&*keep).transpose()?;
+                Ok((None, cost))
             })
         };
         let mut stage = jobs.await?.stage;

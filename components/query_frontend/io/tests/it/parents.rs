@@ -213,29 +213,25 @@ fn without_orphans_no_earlier_block_is_read() {
 }
 
 #[test]
-fn a_search_samples_no_orphans_if_traces_that_start_in_its_range_fill_its_limit() {
+fn a_trace_with_a_root_in_the_range_gets_its_earlier_producer_too() {
     simulate(1, || async {
         let start = range_start();
-        let (producers, mut in_range) = backlog(start, 30, |_| 1200);
-        let prompt = (1..=10).map(|trace| message(trace, "mail", start + 10 * trace, 5));
-        in_range.extend(prompt.flat_map(<[Span; 2]>::from));
-        let (store, earlier) = two_blocks(&(producers, in_range), hours(24)).await;
+        let (producers, mut in_range) = backlog(start, 5, |_| 1200);
+        let second_roots = Vec::from_iter(in_range.iter().map(|consumer| Span {
+            id: 3,
+            parent: 0,
+            kind: 2,
+            ..consumer.clone()
+        }));
+        in_range.extend(second_roots);
+        let (store, _) = two_blocks(&(producers, in_range), hours(24)).await;
         let server = Server::start(store, 64 << 20, None).await?;
-        let found = async |limit: usize, query: &str| {
-            let search = format!("/api/search?limit={limit}&stats=all&q={query}");
-            let answer = ask(&server, &everyone(), start, &search).await;
-            let count = answer.json()["traces"].as_array().map_or(0, Vec::len);
-            (count, answer.2.contains("orphan_sample"))
-        };
-        const DELIVERED: &str = "{ kind = producer } > { kind = consumer }";
-        assert_eq!(found(10, DELIVERED).await, (10, false));
-        let (reads, block) = (server.store.reads.take(), earlier.block_id.to_string());
-        assert!(!reads.iter().any(|key| key.contains(&block)), "{reads:?}");
-        assert_eq!(found(11, DELIVERED).await, (11, true));
-        assert_eq!(found(100, DELIVERED).await, (40, true));
-        // Without their producers, the consumers of the backlog would match.
-        let undelivered = "{ kind = producer } !> { kind = consumer }";
-        assert_eq!(found(5, undelivered).await, (0, true));
+        for limit in [1, 20] {
+            let search =
+                format!("/api/search?limit={limit}&q={{ kind = consumer && parent:kind = nil }}");
+            let found = ask(&server, &everyone(), start, &search).await.json();
+            assert_eq!(found["traces"].as_array().map_or(0, Vec::len), 0, "{found}");
+        }
         Ok(())
     });
 }
