@@ -111,6 +111,8 @@ fn stays_available(seed: u64, fault: Fault) -> Result {
     match fault {
         // Until the change is noticed, a complete answer may lack the spans of the last 15 s.
         Fault::DeposedLeader => cluster.under_writes(|| cluster.go_on(15 * SECOND))?,
+        // Hedged requests cover these from the first second on.
+        Fault::NoBucket("querier") | Fault::Silent("querier") | Fault::OneWayCut("querier") => {}
         _ => cluster.under_load(|| cluster.go_on(RECOVERY))?,
     }
     let (whole_before, refused_before) = cluster.answers();

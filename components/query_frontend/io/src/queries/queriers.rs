@@ -1,13 +1,12 @@
-//! Sends a query frontend's requests to its queriers, with failover and one hedge for each request.
+//! Sends a query frontend's requests to its queriers, with failover and hedges.
 
 use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::{Either, select};
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use vivace_boxed::boxed;
 use vivace_messages::peer_error::{is_interrupted, is_of_other_release, is_stopping, remote_error};
 use vivace_protocol::internal::Gaps;
@@ -30,6 +29,8 @@ const SAME_QUERIER_BACKOFF: Duration = Duration::from_millis(500);
 
 /// A request is hedged after this time, or after a third of its timeout if that is less.
 const HEDGE_DELAY: Duration = Duration::from_secs(2);
+/// The first hedge can go to a querier with the same fault, as when a zone fails. Each further one may crash another querier.
+const MAX_HEDGES: usize = 2;
 
 type Answer = Result<(Bytes, Gaps), TraceSourceError>;
 
@@ -56,14 +57,14 @@ impl AskedQueriers {
     }
 }
 
-/// What the first attempt of a request shares with its hedge.
+/// What the first attempt of a request shares with its hedges.
 struct Call<'m> {
     message: &'m PeerRequest,
     tried: &'m RefCell<Vec<SocketAddr>>,
     /// A request is repeated only once after a broken connection, since it may be what has crashed the querier.
     was_interrupted: Cell<bool>,
     /// A running hedge counts as that repeat.
-    is_hedged: Cell<bool>,
+    running_hedges: Cell<usize>,
 }
 
 impl Queriers {
@@ -79,7 +80,7 @@ impl Queriers {
         self.joined.now().len()
     }
 
-    /// Asks the next querier, and a second one if that is slow or unavailable. The first attempt goes on meanwhile, so a needless
+    /// Asks the next querier, and further ones while those are slow or unavailable. Earlier attempts go on meanwhile, so a needless
     /// hedge fails nothing. The caller applies `job_timeout` to the whole.
     #[boxed]
     pub async fn ask(
@@ -92,7 +93,7 @@ impl Queriers {
             message,
             tried: &asked.0,
             was_interrupted: Cell::new(false),
-            is_hedged: Cell::new(false),
+            running_hedges: Cell::new(0),
         };
         let answer = self.hedged(&call, job_timeout).await;
         asked.0.take();
@@ -100,52 +101,56 @@ impl Queriers {
     }
 
     async fn hedged(&self, call: &Call<'_>, job_timeout: JobTimeout) -> Answer {
-        let first_querier = Cell::new(None);
-        let mut first = pin!(self.attempt(call, &first_querier));
-        let mut delay = job_timeout
-            .third()
-            .map_or(HEDGE_DELAY, |third| third.min(HEDGE_DELAY));
-        let (hedge, failure) = loop {
-            let failure = match timeout(delay, &mut first).await {
-                Ok(Err(error @ TraceSourceError::Unavailable(_)))
-                    if !call.was_interrupted.get() =>
-                {
-                    Some(error)
+        let delay = (job_timeout.third()).map_or(HEDGE_DELAY, |third| third.min(HEDGE_DELAY));
+        // The querier of each attempt. Attempt 0 is the first, and the others are hedges.
+        let queriers: [Cell<Option<SocketAddr>>; 1 + MAX_HEDGES] = Default::default();
+        let attempt = async |number: usize| {
+            let own = usize::from(number > 0);
+            call.running_hedges.update(|count| count + own);
+            let answer = self.attempt(call, &queriers[number]).await;
+            call.running_hedges.update(|count| count - own);
+            (number, answer)
+        };
+        let mut running = FuturesUnordered::from_iter([attempt(0)]);
+        let (mut hedges, mut failure, mut wait) = (Vec::<Hedge<'_>>::new(), None, delay);
+        loop {
+            let is_hedge_due = match timeout(wait, running.next()).await.ok().flatten() {
+                Some((number, Ok(answer))) => {
+                    let overtaken = queriers[..number].iter().filter_map(Cell::get);
+                    (hedges.into_iter().zip(overtaken)).for_each(|(hedge, loser)| hedge.won(loser));
+                    return Ok(answer);
                 }
-                Ok(answer) => return answer,
-                Err(_) => None,
+                Some((_, Err(error))) if is_final(&error) => return Err(error),
+                Some((number, Err(error))) => {
+                    let is_retryable = matches!(error, TraceSourceError::Unavailable(_));
+                    if number == 0 || failure.is_none() {
+                        failure = Some(error);
+                    }
+                    is_retryable && !call.was_interrupted.get()
+                }
+                None => true,
             };
-            match (self.begin_hedge(call, first_querier.get()), failure) {
-                (Some(hedge), failure) => break (hedge, failure),
-                (None, Some(error)) => return Err(error),
-                (None, None) => delay = QUERIER_STEP,
+            let repeats = hedges.len() + usize::from(call.was_interrupted.get());
+            wait = QUERIER_STEP;
+            if is_hedge_due
+                && repeats < MAX_HEDGES
+                && let Some(hedge) = self.begin_hedge(call, queriers[hedges.len()].get())
+            {
+                hedges.push(hedge);
+                running.push(attempt(hedges.len()));
+                wait = delay;
             }
-        };
-        call.is_hedged.set(true);
-        let second = pin!(async {
-            let answer = self.attempt(call, &Cell::new(None)).await;
-            call.is_hedged.set(false);
-            if let (Ok(_), Some(loser)) = (&answer, first_querier.get()) {
-                hedge.won(loser);
+            if let Some(error) = failure.take_if(|_| running.is_empty()) {
+                return Err(error);
             }
-            answer
-        });
-        let (failure, second) = match failure {
-            Some(failure) => (failure, second),
-            None => match select(first, second).await {
-                Either::Left((Err(error), second)) if !is_final(&error) => (error, second),
-                Either::Right((Err(error), first)) if !is_final(&error) => return first.await,
-                Either::Left((answer, _)) | Either::Right((answer, _)) => return answer,
-            },
-        };
-        (second.await).map_err(|error| if is_final(&error) { error } else { failure })
+        }
     }
 
-    /// None: there is no other querier or no budget for now.
-    fn begin_hedge(&self, call: &Call<'_>, first: Option<SocketAddr>) -> Option<Hedge<'_>> {
-        let (first, queriers, tried) = (first?, self.joined.now(), call.tried.borrow());
+    /// None: there is no other querier or no budget for now. `last` has got the last attempt.
+    fn begin_hedge(&self, call: &Call<'_>, last: Option<SocketAddr>) -> Option<Hedge<'_>> {
+        let (last, queriers, tried) = (last?, self.joined.now(), call.tried.borrow());
         let has_other = queriers.iter().any(|querier| !tried.contains(querier));
-        has_other.then(|| self.hedging.begin(!queriers.contains(&first)))?
+        has_other.then(|| self.hedging.begin(!queriers.contains(&last)))?
     }
 
     /// Fails over if a querier can't be reached, stops, is starting, or does not know the message's version.
@@ -171,7 +176,7 @@ impl Queriers {
                 }
                 _ if is_stopping(&error) => {}
                 _ if is_interrupted(&error) => {
-                    if call.was_interrupted.replace(true) || call.is_hedged.get() {
+                    if call.was_interrupted.replace(true) || call.running_hedges.get() > 0 {
                         return Err(remote_error(error));
                     }
                 }
@@ -192,6 +197,9 @@ impl Queriers {
                 queriers.retain(is_untried);
             }
             self.hedging.remove_ejected(&mut queriers);
+            if !call.tried.borrow().is_empty() {
+                self.hedging.remove_overtaken(&mut queriers);
+            }
             if let Some(turn) = self.connections.turn(queriers.len()) {
                 return Ok(queriers[turn]);
             }
@@ -388,10 +396,10 @@ mod tests {
         assert_eq!(run.unwrap(), Ended::Finished);
     }
 
-    /// Sends 20 requests a second for a minute to two queriers. Each takes its time for a request, and None never answers. Returns the
+    /// Sends 20 requests a second for a minute to some queriers. Each takes its time for a request, and None never answers. Returns the
     /// time of each request, and how many each querier has received.
-    fn under_load(delays: [Option<Duration>; 2]) -> (Vec<Duration>, [u32; 2]) {
-        let (sim, received) = (Sim::new(1), [(); 2].map(|()| Rc::new(Cell::new(0))));
+    fn under_load<const N: usize>(delays: [Option<Duration>; N]) -> (Vec<Duration>, [u32; N]) {
+        let (sim, received) = (Sim::new(1), [(); N].map(|()| Rc::new(Cell::new(0))));
         for (number, (delay, received)) in (1..).zip(delays.into_iter().zip(received.clone())) {
             sim.start(sim.add_process("querier", 1), move || {
                 let received = Rc::clone(&received);
@@ -411,10 +419,10 @@ mod tests {
         sim.start(Sim::MAIN, move || {
             let noted = Rc::clone(&noted);
             async move {
-                let (queriers, request) = (queriers(2), request());
+                let (queriers, request) = (queriers(N as u8), request());
                 let timed = async |number: u32| {
                     sleep(number * Duration::from_millis(50)).await;
-                    (1..=2).for_each(|querier| register(&queriers.joined, querier));
+                    (1..=N as u8).for_each(|querier| register(&queriers.joined, querier));
                     let began = Instant::now();
                     ask(&queriers, &request).await.unwrap();
                     began.elapsed()
@@ -436,6 +444,19 @@ mod tests {
         );
         // For two seconds at the start, and after each of two ejections.
         assert!((3..=3 * 24).contains(&silent), "{silent}");
+    }
+
+    #[test]
+    fn a_silent_zone_fails_no_request() {
+        const ANSWERS: Option<Duration> = Some(Duration::from_millis(100));
+        for zones in [
+            [None, None, ANSWERS, ANSWERS],
+            [None, ANSWERS, None, ANSWERS],
+        ] {
+            let (times, _) = under_load(zones);
+            let longest = times.into_iter().max().unwrap();
+            assert!(longest < 5 * HEDGE_DELAY, "{zones:?}: {longest:?}");
+        }
     }
 
     #[test]
