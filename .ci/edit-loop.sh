@@ -57,11 +57,9 @@ run_binary() {
 }
 
 # Incremental compilation copies code into many codegen units. This makes the next build compile such crates as CI does.
-# `cargo clean -p` would also remove the test executables of all other crates, which have the same name.
 remove_incremental_outputs() {
-  local marker crate
-  for marker in "$target"/debug/deps/*.incremental; do
-    crate="$(basename "$marker" .incremental)"
-    rm -f "$target/debug/deps/"{"lib$crate.rlib","$crate"} "$marker"
+  local marker
+  for marker in "$target"/debug/build/*/*/out/*.incremental; do
+    [ ! -e "$marker" ] || rm -rf "${marker%/out/*}"
   done
 }

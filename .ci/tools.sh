@@ -13,10 +13,9 @@ has_version() {
   output="$("${@:2}" 2>&1)" && [[ "$output" =~ [0-9]+(\.[0-9]+)+ ]] && printf '%s\n' "$1" "${BASH_REMATCH[0]}" | sort -CV
 }
 
-# Node.js 21 and the first releases of 22 lack what Vite needs, although 20.19 has it.
-has_node() { have npm && { has_version 22.12 node -v || { has_version 20.19 node -v && ! has_version 21 node -v; }; }; }
-has_python() { has_version 3.11 python3 -V && python3 -c 'import ensurepip' 2>/dev/null; }
-has_java() { [[ "$(java -version 2>&1)" =~ version\ \"([0-9]+) ]] && [ "${BASH_REMATCH[1]}" -ge 17 ]; }
+has_node() { have npm && has_version 26 node -v; }
+has_python() { has_version "$(<.python-version)" python3 -V && python3 -c 'import ensurepip' 2>/dev/null; }
+has_java() { [[ "$(java -version 2>&1)" =~ version\ \"([0-9]+) ]] && [ "${BASH_REMATCH[1]}" -ge 25 ]; }
 has_browser() { ./core/testkit/browser.sh >/dev/null 2>&1; }
 
 # package DEBIAN FEDORA: the command that installs it on this system.
@@ -37,8 +36,8 @@ missing_tools() {
 
   cargo fmt --version >/dev/null 2>&1 || echo "rustfmt: rustup component add rustfmt"
   cargo clippy --version >/dev/null 2>&1 || echo "clippy: rustup component add clippy"
-  has_python || echo "Python 3.11 or newer, with venv: $(package python3-venv python3)"
-  has_node || echo "Node.js 20.19, or 22.12 or newer, with npm (found: $(node -v 2>/dev/null || echo none)): https://nodejs.org"
+  has_python || echo "Python $(<.python-version) or newer, with venv (found: $(python3 -V 2>/dev/null || echo none)): https://www.python.org"
+  has_node || echo "Node.js 26 or newer, with npm (found: $(node -v 2>/dev/null || echo none)): https://nodejs.org"
   [[ "$mode" =~ full|changed|soak ]] || return 0
 
   have git || echo "git: $(package git git)"
@@ -54,7 +53,7 @@ missing_tools() {
 # Prints a line for each tool without which only some tests cannot run.
 missing_optional_tools() {
   [[ "$mode" =~ all|rest|full|soak ]] || return 0
-  has_java || echo "Java 17 or newer, for Kafka: $(package default-jre-headless java-latest-openjdk-headless)"
+  has_java || echo "Java 25 or newer, for Kafka: https://adoptium.net"
   have mvn || echo "Maven, to download Kafka: $(package maven maven)"
   has_browser || echo "Chromium or Chrome, for the web UIs: $(package chromium chromium)"
   have apt-get || echo "apt-get, to download etcd, memcached, Redis and Prometheus"

@@ -9,8 +9,8 @@ for index in "${!arguments[@]}"; do
   esac
 done
 
-# Other profiles, and Cargo's questions about the compiler, must get none of the flags below.
-[[ "$out_dir" == */debug/deps ]] || exec "$@"
+# Other profiles, build scripts, and Cargo's questions about the compiler must get none of the flags below.
+[[ "$out_dir" == */debug/build/*/out && "${CARGO_CRATE_NAME:-}" != build_script_* ]] || exec "$@"
 
 # Test executables compile at opt-level 0 in a quarter of the time, while the libraries that they link keep their level.
 if [ -n "$is_test" ]; then

@@ -165,7 +165,7 @@ END
 install_kafka() {
   local pom="$repo/components/kafka/tests/servers/pom.xml"
   if cmp -s "$pom" "$target/pom.xml"; then return; fi
-  need java "java (17 or newer)"
+  need java "java (25 or newer)"
   need mvn
   quietly mvn -q -B -f "$pom" dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory="$scratch/libs"
   rm -rf "$target/libs" "$target/classes.jsa"

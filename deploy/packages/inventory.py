@@ -155,7 +155,7 @@ def bundled_libraries(packages: list[dict[str, Any]]) -> list[Component]:
         ("rdkafka-sys", "nanopb", "Zlib", "librdkafka/src/nanopb/pb.h"),
         ("rdkafka-sys", "snappy-c", "BSD-3-Clause", "librdkafka/src/snappy.h"),
         ("rdkafka-sys", "xxhash", "BSD-2-Clause", "librdkafka/src/rdxxhash.h"),
-        ("libmimalloc-sys", "mimalloc", "MIT", "c_src/mimalloc/v3/include/mimalloc.h"),
+        ("libmimalloc-sys", "mimalloc", "MIT", "mimalloc/include/mimalloc.h"),
         ("zstd-sys", "zstd", "BSD-3-Clause", None),
         ("libz-sys", "zlib", "Zlib", "src/zlib/zlib.h"),
     ]

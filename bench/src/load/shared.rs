@@ -102,7 +102,7 @@ impl Shared {
     pub fn take(&self, spans: usize) -> bool {
         let left = self
             .budget
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| {
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, |left| {
                 (left > 0).then(|| left.saturating_sub(spans as u64))
             });
         left.is_ok()

@@ -66,7 +66,8 @@ impl Worker {
             );
             return Ok(Vec::new());
         }
-        Ok(bytes.chunks_exact(RECORD).filter_map(record).collect())
+        let (records, _) = bytes.as_chunks::<RECORD>();
+        Ok(records.iter().filter_map(|bytes| record(bytes)).collect())
     }
 
     /// Stores the decisions for the split traces that a block is about to lose.

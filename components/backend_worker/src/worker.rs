@@ -1,7 +1,6 @@
 //! The loop: ask for a job, do it, tell.
 
 use std::cell::RefCell;
-use std::convert::Infallible;
 use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
@@ -178,9 +177,9 @@ impl Worker {
     }
 
     /// A job on a single block counts against the backfill's share of the workers for as long as the scheduler hears of it.
-    async fn send_heartbeats(&self, job: &Assigned) -> Infallible {
+    async fn send_heartbeats(&self, job: &Assigned) -> ! {
         if !matches!(&job.work, Work::Compaction { inputs } if inputs.len() == 1) {
-            return std::future::pending().await;
+            std::future::pending::<!>().await;
         }
         loop {
             sleep(WORKER_HEARTBEAT).await;

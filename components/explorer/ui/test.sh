@@ -9,7 +9,7 @@ mode="${1:-all}"
 case "$mode" in all | quick | short) ;; *) echo "test.sh: $mode is unknown; there are quick and short" >&2; exit 2 ;; esac
 need() { command -v "$1" >/dev/null 2>&1; }
 
-need npm || { echo "test.sh: Node 20.19 or newer is needed" >&2; exit 1; }
+need npm || { echo "test.sh: Node.js 26 or newer is needed" >&2; exit 1; }
 [ "$mode" = quick ] || ../../../core/testkit/browser.sh >/dev/null
 [ node_modules/.package-lock.json -nt package-lock.json ] || npm ci --no-fund --no-audit
 

@@ -122,7 +122,7 @@ impl Generator {
             return false;
         };
         let goes_on = self.registry.sweep_some(&mut sweep);
-        self.sweep = Some(sweep).filter(|_| goes_on);
+        self.sweep = goes_on.then_some(sweep);
         goes_on
     }
 

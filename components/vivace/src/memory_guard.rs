@@ -45,8 +45,6 @@ const FORGOTTEN_PART: u64 = 64;
 /// Milliseconds for which the allocator may keep a page that nobody uses, unless it is told to give it back. Without a configured
 /// limit nobody waits for memory, so no shard has to: giving back what a query had takes up to 0.15 s. What an operator has set stays.
 const KEPT_WITHOUT_LIMIT: std::ffi::c_long = 3_600_000;
-/// Number of `mi_option_purge_delay`, which the bindings leave out.
-const PURGE_DELAY: libmimalloc_sys::mi_option_t = 15;
 const PURGE_DELAY_VARIABLE: &str = "MIMALLOC_PURGE_DELAY";
 
 /// Counts requests to the allocator, for each shard's own heap: to give pages back, and to find the ones nobody uses.
@@ -194,7 +192,9 @@ fn collect(give_back: bool) {
 #[allow(unsafe_code, reason = "the allocator has no safe interface for this")]
 fn keep_pages() {
     // SAFETY: sets a number in the allocator's table of options, whose bounds it checks; it is read whenever it is needed.
-    unsafe { libmimalloc_sys::mi_option_set(PURGE_DELAY, KEPT_WITHOUT_LIMIT) }
+    unsafe {
+        libmimalloc_sys::mi_option_set(libmimalloc_sys::mi_option_purge_delay, KEPT_WITHOUT_LIMIT)
+    }
 }
 
 /// Resident bytes of this process. On a shard: procfs is memory, opening and reading it never wait.
@@ -212,19 +212,13 @@ mod tests {
 
     #[test]
     #[allow(unsafe_code, reason = "the allocator has no safe interface for this")]
-    fn the_option_is_the_one_of_the_purge_delay() {
-        // SAFETY: reads a number of the allocator's table of options.
-        let default = unsafe { libmimalloc_sys::mi_option_get(PURGE_DELAY) };
-        // No other option begins with 1,000: after an upgrade that moves options this fails.
-        assert_eq!(default, 1000);
-    }
-
-    #[test]
-    #[allow(unsafe_code, reason = "the allocator has no safe interface for this")]
     fn blocks_of_100_kib_have_no_size_class() {
         // SAFETY: computes a number from a number.
         let size = unsafe { libmimalloc_sys::mi_good_size(100 << 10) };
-        assert!(size < 112 << 10, "see HOST_CFLAGS in .cargo/config.toml");
+        assert!(
+            size < 112 << 10,
+            "mimalloc must be built without its 4 MiB pages"
+        );
     }
 
     #[test]

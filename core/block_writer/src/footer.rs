@@ -156,12 +156,12 @@ impl Footer {
         let mut index = PageIndexBuilder::new(self.row_groups.len(), self.schema.num_columns());
         for (row_group, columns) in self.column_indexes.into_iter().enumerate() {
             for (column, one) in columns.into_iter().enumerate() {
-                index.put_column_index(one, row_group, column);
+                index.try_put_column_index(one, row_group, column)?;
             }
         }
         for (row_group, columns) in self.offset_indexes.into_iter().enumerate() {
             for (column, one) in columns.into_iter().enumerate() {
-                index.put_offset_index(one, row_group, column);
+                index.try_put_offset_index(one, row_group, column)?;
             }
         }
         let metadata = ParquetMetaDataBuilder::new(file)

@@ -97,7 +97,7 @@ pub(crate) fn retries(compared: &Compared<'_>, evidence: &Evidence<'_>) -> Optio
             let (group, mut pauses) = (rows[0].key, <[Totals; 2]>::default());
             let mut calls = pauses.clone();
             // Attempts that fail to connect have another name than those that get through.
-            let failing = Some(evidence.operation).filter(|_| !evidence.peer.is_empty());
+            let failing = (!evidence.peer.is_empty()).then_some(evidence.operation);
             for operation in BTreeSet::from_iter(failing.into_iter().chain([&group.operation])) {
                 let key = Group {
                     operation: operation.clone(),

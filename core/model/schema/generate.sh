@@ -1,5 +1,5 @@
 #!/bin/sh
-# Rewrites ../src/generated.rs from span_batch.fbs, with the compiler of the flatbuffers version in Cargo.toml.
+# Rewrites ../src/generated.rs from span_batch.fbs, with the newest compiler on PyPI.
 set -eu
 cd "$(dirname "$0")"
 work=$(mktemp -d)

@@ -349,10 +349,7 @@ fn traces(batch: &fb::SpanBatch<'_>, rows: usize) -> Result {
         column,
         "the first does not start at 0",
     )?;
-    let ascending = ids
-        .chunks_exact(16)
-        .zip(ids.chunks_exact(16).skip(1))
-        .all(|(a, b)| a < b);
+    let ascending = ids.as_chunks::<16>().0.is_sorted_by(|a, b| a < b);
     require(ascending, column, "ids are not ascending")?;
     let spans = batch.start_unix_nano();
     let mut from = 0;

@@ -99,8 +99,8 @@ impl Directory {
         if block != identity(meta) {
             return Err(Damaged("sidecar belongs to another block"));
         }
-        let entries = directory[HEADER_BYTES..].chunks_exact(ENTRY_BYTES);
-        let entries: Vec<Entry> = entries.map(parse_entry).collect();
+        let (entries, _) = directory[HEADER_BYTES..].as_chunks::<ENTRY_BYTES>();
+        let entries: Vec<Entry> = entries.iter().map(|entry| parse_entry(entry)).collect();
         let is_valid = |entry: &Entry| {
             let end = entry.offset.checked_add(stored_bytes(entry.length));
             entry.length <= SECTION_BYTES as u64 && end.is_some()

@@ -53,7 +53,7 @@ class Network:
         self.bin = folder / "bin"
         self.bin.mkdir()
         shutil.copy(os.environ["VIVACE_BIN"], self.bin / "vivace")
-        run("cc", "-O2", "-shared", "-fPIC", "-o", folder / "skew.so", Path(__file__).with_name("skew.c"))
+        run("cc", "-std=c23", "-O2", "-shared", "-fPIC", "-o", folder / "skew.so", Path(__file__).with_name("skew.c"))
         additions = {"passwd": f"vivace:x:{USER}:{USER}::/:/bin/false\n", "group": f"vivace:x:{USER}:\n"}
         files = {name: Path("/etc", name).read_text() + line for name, line in additions.items()}
         for name, text in {**files, "hosts": "", "resolv.conf": "nameserver 127.0.0.1\n"}.items():

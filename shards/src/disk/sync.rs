@@ -40,8 +40,7 @@ impl SyncThreads {
 
     fn grow(&self) {
         let one_more = |threads: usize| (threads < DISK_WRITE_DEPTH).then_some(threads + 1);
-        let Ok(number) =
-            (self.threads).fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_more)
+        let Ok(number) = (self.threads).try_update(Ordering::Relaxed, Ordering::Relaxed, one_more)
         else {
             return;
         };

@@ -259,7 +259,7 @@ impl Budget {
                     .filter(|all| !fits(*all))
                     .map_or(Ok(0), Err),
                 _ => (pool.borrowed)
-                    .fetch_update(Relaxed, Relaxed, |all| fits(all).then(|| all + more)),
+                    .try_update(Relaxed, Relaxed, |all| fits(all).then(|| all + more)),
             }
             .map_err(in_use)?;
             if self

@@ -209,35 +209,51 @@ fn fallback_labelled<T: Labelled>(labels: &[&str]) -> T {
 
 plain!(
     /// A counter of whole things.
-    counter, Counter, IntCounter
+    counter,
+    Counter,
+    IntCounter
 );
 plain!(
     /// A counter of fractions (seconds).
-    float_counter, FloatCounter, Counter
+    float_counter,
+    FloatCounter,
+    Counter
 );
 plain!(
     /// A gauge of whole things.
-    gauge, Gauge, IntGauge
+    gauge,
+    Gauge,
+    IntGauge
 );
 plain!(
     /// A gauge of fractions.
-    float_gauge, FloatGauge, Gauge
+    float_gauge,
+    FloatGauge,
+    Gauge
 );
 labelled!(
     /// Counters of whole things, by label values.
-    counter_vec, CounterVec, IntCounterVec
+    counter_vec,
+    CounterVec,
+    IntCounterVec
 );
 labelled!(
     /// Counters of fractions, by label values.
-    float_counter_vec, FloatCounterVec, CounterVec
+    float_counter_vec,
+    FloatCounterVec,
+    CounterVec
 );
 labelled!(
     /// Gauges of whole things, by label values.
-    gauge_vec, GaugeVec, IntGaugeVec
+    gauge_vec,
+    GaugeVec,
+    IntGaugeVec
 );
 labelled!(
     /// Gauges of fractions, by label values.
-    float_gauge_vec, FloatGaugeVec, GaugeVec
+    float_gauge_vec,
+    FloatGaugeVec,
+    GaugeVec
 );
 
 /// A histogram with fixed bucket bounds (without `+Inf`, which is implied).

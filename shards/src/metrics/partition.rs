@@ -1,6 +1,5 @@
 //! How busy the stages of a partition are that more CPUs do not speed up, as `vivace_partition_busy_seconds_total`.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use prometheus::Counter;
@@ -58,15 +57,15 @@ impl PartitionBusy {
     /// Counts all time that this shard spends on ingestion, until the task is dropped. Stages that share a shard limit each other.
     pub fn follow_shard(self) -> Task<()> {
         spawn(Class::Ingest, async move {
-            match self.follow_shard_if(|| true).await {}
+            self.follow_shard_if(|| true).await;
         })
     }
 
     /// The same, for the periods at whose end `had_work` says so.
-    pub async fn follow_shard_if(self, mut had_work: impl FnMut() -> bool) -> Infallible {
+    pub async fn follow_shard_if(self, mut had_work: impl FnMut() -> bool) -> ! {
         // A simulated task takes no time.
         if context::with(|shard| shard.is_sim()) {
-            return std::future::pending().await;
+            std::future::pending::<!>().await;
         }
         let total = || context::with(|shard| shard.stats.total(Class::Ingest));
         let mut before = total();

@@ -165,8 +165,16 @@ pub fn provider() -> CryptoProvider {
     CryptoProvider {
         signature_verification_algorithms: p521::with_p521(),
         key_provider: &keys::Keys,
-        ..rustls::crypto::ring::default_provider()
+        ..ring_provider()
     }
+}
+
+#[expect(
+    deprecated,
+    reason = "ring lacks post-quantum key exchange, but its successor would be a second library of cryptography"
+)]
+fn ring_provider() -> CryptoProvider {
+    rustls::crypto::ring::default_provider()
 }
 
 /// The DNS and URI names of a certificate.

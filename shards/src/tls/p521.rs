@@ -5,7 +5,7 @@ use std::sync::{Arc, LazyLock};
 use ::ring::digest;
 use p521::ecdsa::signature::hazmat::{PrehashSigner, PrehashVerifier};
 use p521::ecdsa::{Signature, SigningKey as PrivateKey, VerifyingKey};
-use rustls::crypto::{WebPkiSupportedAlgorithms, ring};
+use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{
     AlgorithmIdentifier, InvalidSignature, SignatureVerificationAlgorithm, SubjectPublicKeyInfoDer,
     alg_id,
@@ -104,7 +104,7 @@ type Algorithm = &'static dyn SignatureVerificationAlgorithm;
 /// ring's algorithms and those of P-521.
 pub(super) fn with_p521() -> WebPkiSupportedAlgorithms {
     static ALL: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(|| {
-        let ring = ring::default_provider().signature_verification_algorithms;
+        let ring = super::ring_provider().signature_verification_algorithms;
         let own: [Algorithm; 3] = [&SHA256, &SHA384, &SHA512];
         let all: Vec<Algorithm> = ring.all.iter().copied().chain(own).collect();
         let mut mapping = Vec::new();

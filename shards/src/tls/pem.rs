@@ -62,7 +62,9 @@ impl Pem {
 pub fn plain(mut text: Vec<u8>) -> Vec<u8> {
     let units = |from: usize, unit: fn([u8; 2]) -> u16| {
         let units = text[from..]
-            .chunks_exact(2)
+            .as_chunks::<2>()
+            .0
+            .iter()
             .map(|two| unit([two[0], two[1]]));
         let text = char::decode_utf16(units).map(|one| one.unwrap_or(char::REPLACEMENT_CHARACTER));
         text.collect::<String>().into_bytes()

@@ -105,7 +105,7 @@ impl Cluster {
     ) -> Result<Self, Error> {
         let members = members(options, layout, phase);
         let ports = some_free_ports(4 * members.len())?;
-        let places = members.into_iter().zip(ports.chunks_exact(4));
+        let places = members.into_iter().zip(ports.as_chunks::<4>().0);
         let places = places.map(|(member, ports)| Place::new(member, ports));
         Ok(Self {
             steady: options.steady.clone(),

@@ -178,7 +178,7 @@ impl Vulture<'_> {
 
     /// `halves` gets the traces of which only the first resource is written.
     async fn keep_writing(&self, ledger: &RefCell<Ledger>, halves: &RefCell<VecDeque<Probe>>) {
-        for number in 1u64.. {
+        for number in 1..=u64::MAX {
             let probe = Probe {
                 seed: self.seed,
                 time: time::now(),

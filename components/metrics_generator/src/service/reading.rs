@@ -163,7 +163,7 @@ impl Reading {
         for (partition, commit) in committed {
             let end = ends.get(&partition).copied();
             // With a commit beyond the end the offsets are known to be reused, whatever the log is called now.
-            let log = Some(id).filter(|_| end.is_none_or(|end| commit.offset <= end));
+            let log = end.is_none_or(|end| commit.offset <= end).then_some(id);
             let newest = begin.newest(log, partition);
             let start = Start {
                 commit,

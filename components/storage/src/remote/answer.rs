@@ -135,7 +135,7 @@ impl Document {
     fn read(body: &[u8]) -> Option<Self> {
         let mut reader = Reader::from_reader(body);
         let mut found: Option<Self> = None;
-        let (mut depth, mut within) = (0_usize, Vec::new());
+        let (mut depth, mut within) = (0_usize, String::new());
         loop {
             match reader.read_event().ok()? {
                 Event::Start(tag) => {
@@ -143,7 +143,7 @@ impl Document {
                     match depth {
                         0 if found.is_some() => return None,
                         0 => found = Some(Self::new(name.as_ref())),
-                        1 => within = name.as_ref().to_vec(),
+                        1 => within = name.as_ref().to_owned(),
                         _ => {}
                     }
                     depth += 1;
@@ -155,9 +155,9 @@ impl Document {
                 Event::End(_) => depth = depth.checked_sub(1)?,
                 Event::Text(text) if depth == 2 => {
                     let (document, text) = (found.as_mut()?, text.trim_ascii());
-                    match within.as_slice() {
-                        b"IsTruncated" => document.is_truncated = text == b"true",
-                        b"NextContinuationToken" => document.continues = !text.is_empty(),
+                    match within.as_str() {
+                        "IsTruncated" => document.is_truncated = text == "true",
+                        "NextContinuationToken" => document.continues = !text.is_empty(),
                         _ => {}
                     }
                 }
@@ -170,9 +170,9 @@ impl Document {
         found.filter(|_| depth == 0)
     }
 
-    fn new(root: &[u8]) -> Self {
+    fn new(root: &str) -> Self {
         Self {
-            root: String::from_utf8_lossy(root).into_owned(),
+            root: root.to_owned(),
             is_truncated: false,
             continues: false,
         }

@@ -104,7 +104,7 @@ fn a_listing_that_lies_deletes_nothing() -> Result {
             .parameter("prefix")
             .is_some_and(|prefix| prefix == "a/");
         let lie = |left: usize| left.checked_sub(1);
-        let lies = || left.fetch_update(Ordering::SeqCst, Ordering::SeqCst, lie);
+        let lies = || left.try_update(Ordering::SeqCst, Ordering::SeqCst, lie);
         match is_listing(request) && of_tenant && lies().is_ok() {
             true => Answer::new(200, "<ListBucketResult/>"),
             false => objects.answer(request),

@@ -89,7 +89,7 @@ pub async fn start_in_replica(
     let sampled: Box<dyn Fn() -> Vec<u32>> = Box::new(move || samplers.partitions());
     // The first shard has the live store, and the last ones build blocks.
     let is_own = shard.id == 1.min(shard_count() - 1);
-    let own = Some(cluster.live_store_partition()?).filter(|_| is_own);
+    let own = is_own.then_some(cluster.live_store_partition()?);
     let generator = RunningGenerator::in_replica(
         context,
         (open(shard, adaptive).await?, sampled),

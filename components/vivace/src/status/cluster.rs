@@ -120,6 +120,7 @@ fn members(rings: &Rings) -> Response {
 }
 
 /// A field of a form, in the query or in the body.
+#[expect(clippy::result_large_err, reason = "it is the response")]
 async fn form(request: &mut RequestContext) -> Result<impl Fn(&str) -> Option<String>, Response> {
     let body = request.body.collect(FORM_BYTES).await;
     let body = body.map_err(|error| response::error(error.status(), &error.to_string()))?;

@@ -180,7 +180,7 @@ pub(crate) struct Digits {
 impl Digits {
     pub(crate) fn new(id: TraceId) -> Self {
         let mut all = [0; 32];
-        for (pair, byte) in all.chunks_exact_mut(2).zip(id.0) {
+        for (pair, byte) in all.as_chunks_mut::<2>().0.iter_mut().zip(id.0) {
             for (digit, half) in pair.iter_mut().zip([byte >> 4, byte & 15]) {
                 *digit = if half < 10 {
                     b'0' + half

@@ -117,8 +117,14 @@ impl Builder {
     fn event(&mut self, event: Event<'_>, span: Span) -> Result<(), Problem> {
         let mark = mark_at(span.start.line(), span.start.col());
         match event {
-            Event::DocumentStart(..) => self.documents += 1,
-            Event::Scalar(text, style, anchor, tag) => {
+            Event::DocumentStart { .. } => self.documents += 1,
+            Event::Scalar {
+                value: text,
+                style,
+                anchor_id: anchor,
+                tag,
+                ..
+            } => {
                 let style = scalar_style(style, tag.as_deref(), mark)?;
                 let size = 1 + text.len() / SCALAR_BYTES_PER_NODE;
                 let node = Node::new(
@@ -138,7 +144,7 @@ impl Builder {
                     false,
                 )?;
             }
-            Event::Alias(id) => {
+            Event::Alias { anchor_id: id, .. } => {
                 // The anchor of a collection that is still open: `&a [*a]` has no finite tree.
                 let Some(built) = self.anchors.get(&id).cloned() else {
                     return Err(problem(
@@ -148,11 +154,19 @@ impl Builder {
                 };
                 self.finish(built, 0, true)?;
             }
-            Event::SequenceStart(_, anchor, tag) => {
+            Event::SequenceStart {
+                anchor_id: anchor,
+                tag,
+                ..
+            } => {
                 collection_tag(tag.as_deref(), "seq", mark)?;
                 self.push(mark, anchor, Kind::List(Vec::new()))?;
             }
-            Event::MappingStart(_, anchor, tag) => {
+            Event::MappingStart {
+                anchor_id: anchor,
+                tag,
+                ..
+            } => {
                 collection_tag(tag.as_deref(), "map", mark)?;
                 let kind = Kind::Map {
                     entries: Vec::new(),
@@ -161,7 +175,7 @@ impl Builder {
                 };
                 self.push(mark, anchor, kind)?;
             }
-            Event::SequenceEnd | Event::MappingEnd => self.close()?,
+            Event::SequenceEnd { .. } | Event::MappingEnd { .. } => self.close()?,
             _ => {}
         }
         Ok(())
@@ -319,7 +333,7 @@ impl Builder {
 /// A tag says what a scalar is; only the standard ones mean anything here.
 fn scalar_style(style: ScalarStyle, tag: Option<&Tag>, mark: Mark) -> Result<Style, Problem> {
     let quoted = match style {
-        ScalarStyle::Plain => Style::Plain,
+        ScalarStyle::Plain { .. } => Style::Plain,
         _ => Style::Quoted,
     };
     let Some(tag) = tag else { return Ok(quoted) };

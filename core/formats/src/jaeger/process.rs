@@ -30,7 +30,7 @@ impl Process {
             self.clear();
         }
         let tags = &mut self.tags;
-        let name = Some(Value::String(self.name)).filter(|_| !self.name.is_empty());
+        let name = (!self.name.is_empty()).then_some(Value::String(self.name));
         let name = tags.take(texts, "service.name").or(name);
         let host = tags.take(texts, "host.name");
         let host = host.or_else(|| tags.take(texts, "hostname"));

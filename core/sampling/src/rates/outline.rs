@@ -61,7 +61,7 @@ pub(crate) struct Standing {
 pub struct Outline {
     nodes: Vec<Node>,
     /// By learned policy; empty before the first vote.
-    pub(crate) standings: SmallVec<[Standing; 2]>,
+    pub(crate) standings: SmallVec<Standing, 2>,
     pub(crate) entry: Option<Entry>,
     /// Unix seconds: of its last end, and when it arrived.
     pub(crate) end: u32,

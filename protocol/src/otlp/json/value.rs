@@ -247,7 +247,7 @@ impl Scalar<'_> {
             )));
         }
         let mut id = [0u8; 16];
-        for (i, pair) in hex.chunks_exact(2).enumerate() {
+        for (i, pair) in hex.as_chunks::<2>().0.iter().enumerate() {
             let digit = |at: usize| {
                 char::from(pair[at]).to_digit(16).ok_or_else(|| {
                     E::custom(format_args!(

@@ -171,8 +171,10 @@ impl Endpoint {
                 .map(|(index, step)| Step::new(index, step))
                 .collect::<Result<_, _>>()?,
             pace: pace(write)?,
-            metadata: Some(write.metadata_config.send_interval.as_std())
-                .filter(|_| write.metadata_config.send),
+            metadata: write
+                .metadata_config
+                .send
+                .then_some(write.metadata_config.send_interval.as_std()),
             metadata_names: (write.metadata_config.max_samples_per_send as usize).max(1),
             auth: Auth::new(write, &connection)?,
             client: Client::new(&url, connection)?,

@@ -157,7 +157,7 @@ impl InputLog for TestLog {
         let all = self.0.committed.borrow();
         let commit = |partition: &u32| {
             let (id, commit) = *all.get(partition)?;
-            let commit = Some(commit).filter(|_| id == self.id());
+            let commit = (id == self.id()).then_some(commit);
             Some((*partition, commit.unwrap_or_default()))
         };
         Ok(partitions.iter().filter_map(commit).collect())

@@ -76,7 +76,7 @@ fn tls_probes_and_grpc_health() -> Result {
     );
     let mut roots = rustls::RootCertStore::empty();
     roots.add(made.cert.der().clone())?;
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(vivace_shards::tls::provider());
     let client = rustls::ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?
         .with_root_certificates(roots)

@@ -384,9 +384,8 @@ fn a_verified_certificate_is_a_credential() -> Result {
     ] {
         let mut roots = rustls::RootCertStore::empty();
         roots.add(authority.der().clone())?;
-        let builder = rustls::ClientConfig::builder_with_provider(Arc::new(
-            rustls::crypto::ring::default_provider(),
-        ));
+        let builder =
+            rustls::ClientConfig::builder_with_provider(Arc::new(vivace_shards::tls::provider()));
         let builder = builder
             .with_safe_default_protocol_versions()?
             .with_root_certificates(roots);

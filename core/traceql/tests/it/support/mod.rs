@@ -22,7 +22,7 @@ pub fn corpus() -> Vec<Case> {
     let mut depth = 0;
     for event in Parser::new_from_str(text) {
         match event.unwrap().0 {
-            Event::MappingStart(..) => {
+            Event::MappingStart { .. } => {
                 depth += 1;
                 if depth == 2 {
                     cases.push(Case {
@@ -32,9 +32,9 @@ pub fn corpus() -> Vec<Case> {
                 }
                 key = None;
             }
-            Event::MappingEnd => depth -= 1,
-            Event::Scalar(text, ..) if depth == 1 => group = text.into_owned(),
-            Event::Scalar(text, ..) => match key.take() {
+            Event::MappingEnd { .. } => depth -= 1,
+            Event::Scalar { value: text, .. } if depth == 1 => group = text.into_owned(),
+            Event::Scalar { value: text, .. } => match key.take() {
                 None => key = Some(text.into_owned()),
                 Some(key) => {
                     let case = cases.last_mut().unwrap();

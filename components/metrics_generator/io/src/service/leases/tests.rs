@@ -348,7 +348,7 @@ impl World {
                 self.wait(150 * SECOND);
             }
             self.end(&old);
-            let folder = Some(old.queue.folder).filter(|_| self.sim.below(2) == 0);
+            let folder = (self.sim.below(2) == 0).then_some(old.queue.folder);
             self.samplers[ordinal] = self.start(old.ordinal, replicas, folder.unwrap_or_default());
         }
     }
