@@ -44,6 +44,8 @@ pub struct Conditions {
     pub is_diverted: bool,
     /// Kafka may have lost its decision.
     pub is_forgotten: bool,
+    /// Its sampler's clock may be ahead of the records' times. It then decides a backlog at once, with the reasons that came later.
+    pub is_decided_late: bool,
 }
 
 #[derive(Debug)]
@@ -248,6 +250,7 @@ impl Books {
             own.floors.extend(&now.floors);
             own.is_cut |= now.is_cut;
             own.is_split |= now.is_split;
+            own.is_decided_late |= now.is_decided_late;
             own.may_repeat |= now.may_repeat;
             own.is_diverted |= now.is_diverted;
             own.is_forgotten |= now.is_forgotten;

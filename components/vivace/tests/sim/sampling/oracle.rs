@@ -119,7 +119,8 @@ impl Fate<'_> {
         };
         let mut all = self.trace.spans.iter().map(|span| &books.spans[*span]);
         let is_plain = self.floors.len() == 1 && !conditions.is_cut && !conditions.is_forgotten;
-        is_plain && !conditions.is_split && own.sends == 1 && all.all(is_in_order)
+        let is_on_time = !conditions.is_split && !conditions.is_decided_late;
+        is_plain && is_on_time && own.sends == 1 && all.all(is_in_order)
     }
 
     fn needs(&self, span: &Span) -> bool {

@@ -24,6 +24,7 @@ fn a_sampler_whose_clock_was_ahead_still_reports_its_lag() -> Result {
             world.go_on(Duration::from_secs(15))?;
         }
         assert!(is_complete()?);
+        world.books().expect(|all| all.is_decided_late = true);
         let later = sim.now() + Duration::from_secs(3600);
         cluster.set_kafka_route(sampler, Route::CutUntil(later));
         world.load(30)?;
