@@ -46,6 +46,8 @@ fn build(config: &GcsStore, name: String, change: impl Fn(&mut Patience)) -> Res
     let mut builder = GoogleCloudStorageBuilder::new()
         .with_bucket_name(&config.bucket_name)
         .with_base_url(&base)
+        // Objects are deleted one by one, and a batch would go to another API, which proxies and emulators may lack.
+        .with_disable_bulk_delete(true)
         .with_client_options(connector.options())
         .with_retry(no_retries())
         .with_http_connector(connector);
