@@ -32,13 +32,13 @@ root="$scratch/root"
 
 # Copies the shared libraries that the binaries need, and prints their packages.
 stage_libraries() {
-  local needed libraries libc library
-  needed="$(ldd "$root/vivace" "$root/vivace-load" | grep $'^\t')"
+  local needed libraries system library
+  system="$(system_libraries "$root/vivace")"
+  needed="$(LD_LIBRARY_PATH="$system" ldd "$root/vivace" "$root/vivace-load" 2>&1 | grep -v ':$')"
   [[ "$needed" != *"not found"* ]] || fail "a shared library is missing: $(grep 'not found' <<<"$needed")"
   mapfile -t libraries < <(grep -o '/[^ ]*' <<<"$needed" | sort -u)
   # Before glibc 2.34, name resolution loads these at run time.
-  libc="$(grep -m1 -o '/[^ ]*/libc\.so\.6' <<<"$needed")"
-  libraries+=("${libc%/*}"/lib{nss_dns,nss_files,resolv}.so.2)
+  libraries+=("$system"/lib{nss_dns,nss_files,resolv}.so.2)
   for library in "${libraries[@]}"; do
     install -D "$library" "$root$library"
     # With a merged /usr, dpkg knows a file by only one of its two paths.

@@ -62,7 +62,7 @@ build_deb() {
   mkdir "$root/DEBIAN"
   # dpkg-shlibdeps only runs in a source package.
   touch "$scratch/debian/control"
-  libraries="$(cd "$scratch" && dpkg-shlibdeps --warnings=0 -O debian/vivace/usr/bin/*)"
+  libraries="$(cd "$scratch" && dpkg-shlibdeps --warnings=0 -l"$(system_libraries debian/vivace/usr/bin/vivace)" -O debian/vivace/usr/bin/*)"
   cat >"$root/DEBIAN/control" <<END
 Package: vivace
 Version: $package_version-$revision

@@ -70,6 +70,10 @@ stage_binaries() {
   [[ "$("$to/vivace" -version)" == *"branch: vivace-$version,"* ]] || fail "$from/vivace is not version $version, which Cargo.toml names"
 }
 
+# system_libraries BINARY: the directory of its C library. The distribution's other libraries are there too, while the loader may prefer
+# those of a compiler that was installed by hand.
+system_libraries() { dirname "$(ldd "$1" | grep -m1 -o '/[^ ]*/libc\.so\.6')"; }
+
 # stage_documents BINARY TO [DEBIAN_PACKAGE...]: puts the licence, the third-party notices and the SBOM into the directory TO.
 stage_documents() {
   install -D -m 644 "$repo/LICENSE" "$2/LICENSE"
