@@ -172,14 +172,12 @@ impl KeptPages for BlockPages<'_> {
 }
 
 /// An item has to fit into one of the parts that are locked apart, so their number follows the bytes and not the CPUs.
-/// The cache remembers the keys of half as many evicted entries as it holds of `item_bytes`, and keeps an entry that returns.
 pub(crate) fn cache<K: Eq + Hash, V: Clone, W: Weighter<K, V> + Clone>(
     bytes: u64,
-    item_bytes: u64,
     hot_share: f64,
     weighter: W,
 ) -> Cache<K, V, W> {
-    let items = (bytes / item_bytes).max(16) as usize;
+    let items = (bytes / ITEM_BYTES).max(16) as usize;
     let mut options = OptionsBuilder::new();
     options
         .estimated_items_capacity(items)
@@ -235,8 +233,8 @@ impl QuerierCaches {
         Arc::new(Self {
             filters: Cache::with_weighter(items(filters), filters, FilterBytes),
             blocks: Cache::with_weighter(items(blocks), blocks, BlockBytes),
-            ids: cache(ids, ITEM_BYTES, ID_HOT_SHARE, IdBytes),
-            parts: cache(parts, ITEM_BYTES, PART_HOT_SHARE, PartBytes),
+            ids: cache(ids, ID_HOT_SHARE, IdBytes),
+            parts: cache(parts, PART_HOT_SHARE, PartBytes),
             contained: Cache::new(COMPARED_PAIRS),
             times: Cache::new(TIMED_BLOCKS),
             skeletons: SkeletonCache::default(),

@@ -50,11 +50,6 @@ pub const PART_EIGHTHS: u64 = 4;
 pub const RESULT_EIGHTHS: u64 = 2;
 pub const RESULT_PART: u64 = 8;
 pub const RESULT_BYTES: u64 = 16 << 20;
-/// The most that one result's list of split traces takes, as a part of all results. A query has such a list for each of dozens of
-/// first blocks, which in a small cache would evict the results of all other queries.
-pub const SPLIT_PARTS_PART: u64 = 512;
-/// The usual size of a result: a few series of one block.
-pub const RESULT_ITEM_BYTES: u64 = 1 << 10;
 
 /// Items that the caches are laid out for: some 100 KiB of filter, or 64 KiB of an opened block each.
 pub const ITEM_BYTES: u64 = 64 << 10;

@@ -18,9 +18,7 @@ use vivace_shards::{Class, spawn};
 
 use crate::Querier;
 use crate::cache::cache;
-use crate::limits::{
-    PART_HOT_SHARE, RESULT_BYTES, RESULT_ITEM_BYTES, RESULT_PART, SPLIT_PARTS_PART,
-};
+use crate::limits::{PART_HOT_SHARE, RESULT_BYTES, RESULT_PART};
 
 /// Spans without a start lie in 1970, whatever the times of their block. A range that begins before this has them.
 const END_OF_1970: u64 = 365 * 86_400 * 1_000_000_000;
@@ -76,7 +74,7 @@ pub(crate) struct ResultCache {
 impl ResultCache {
     pub fn new(bytes: u64) -> Self {
         Self {
-            finished: cache(bytes, RESULT_ITEM_BYTES, PART_HOT_SHARE, ResultBytes),
+            finished: cache(bytes, PART_HOT_SHARE, ResultBytes),
             running: Mutex::default(),
         }
     }
@@ -139,10 +137,7 @@ impl Querier {
     /// Caches a result, unless it is too large.
     pub(crate) fn keep_result(&self, key: ResultKey, result: Arc<CachedResult>) {
         let caches = self.caches();
-        let part_bytes = size_of_val(&result.partial.split_parts[..]) as u64;
-        if result.bytes <= caches.results.max_result_bytes()
-            && part_bytes <= caches.results.finished.capacity() / SPLIT_PARTS_PART
-        {
+        if result.bytes <= caches.results.max_result_bytes() {
             caches.results.finished.insert(key, result);
             caches.make_room_for_results();
             self.count_cache_bytes();
@@ -188,48 +183,5 @@ impl Querier {
         };
         spawn(Class::Query, task).detach();
         (run, true)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Returns whether the result was cached.
-    fn use_result(cache: &ResultCache, number: u64) -> bool {
-        let mut key = ResultKey::default();
-        key[..8].copy_from_slice(&number.to_le_bytes());
-        let is_cached = cache.finished.get(&key).is_some();
-        if !is_cached {
-            let partial = Partial {
-                found: vivace_protocol::internal::JobOutput::Traces(Vec::new()),
-                split_parts: Vec::new(),
-                cost: Cost::default(),
-            };
-            let result = CachedResult {
-                partial,
-                bytes: 1 << 10,
-            };
-            cache.finished.insert(key, Arc::new(result));
-        }
-        is_cached
-    }
-
-    #[test]
-    fn refreshed_results_replace_old_ones_among_many_that_are_used_once() {
-        let (cache, mut used_once) = (ResultCache::new(1 << 20), 1000..);
-        for number in used_once.by_ref().take(2000) {
-            use_result(&cache, number);
-        }
-        let mut refresh = || {
-            let jobs = (0..400).zip(used_once.by_ref());
-            let hits = jobs.filter(|&(refreshed, new)| {
-                use_result(&cache, new);
-                use_result(&cache, refreshed)
-            });
-            hits.count()
-        };
-        let hits = [refresh(), refresh(), refresh()];
-        assert!(hits[2] > 350, "{hits:?}");
     }
 }

@@ -115,8 +115,6 @@ impl Partials {
         const POINT_BYTES: usize = 24;
         const TILE_BYTES: usize = 8;
         const EXEMPLAR_BYTES: usize = 256;
-        /// A time slot for exemplars: its border and its list.
-        const SLOT_BYTES: usize = 32;
         let leaves = self.leaves.iter().map(|leaf| {
             let groups = &leaf.groups.all;
             // This is asked after every chunk. The room has counted the points of a single leaf.
@@ -129,10 +127,8 @@ impl Partials {
                 _ => POINT_BYTES,
             };
             let exemplars: usize = leaf.exemplars.slots.iter().map(Vec::len).sum();
-            size_of::<LeafPartial>()
-                + groups.len() * GROUP_BYTES
+            groups.len() * GROUP_BYTES
                 + points * point_bytes
-                + leaf.exemplars.slots.len() * SLOT_BYTES
                 + exemplars * EXEMPLAR_BYTES
                 + leaf.comparison.memory_bytes()
         });

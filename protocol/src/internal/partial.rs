@@ -21,8 +21,8 @@ pub struct Partial {
 impl Partial {
     /// Returns about what it takes in memory.
     pub fn memory_bytes(&self) -> usize {
-        /// For the struct, its entry in a cache and the allocator.
-        const FIXED_BYTES: usize = 384;
+        /// For the struct, the slots of exemplars and the allocator.
+        const FIXED_BYTES: usize = 2048;
         const TAG_BYTES: usize = 64;
         /// Of more traces, about so many stand for all.
         const SAMPLED_TRACES: usize = 1024;
