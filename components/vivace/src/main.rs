@@ -2,6 +2,9 @@
 
 use std::process::ExitCode;
 
+// Cargo would warn that it is unused. Cargo.toml says why it is there.
+use getrandom as _;
+
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
