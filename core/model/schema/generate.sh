@@ -1,5 +1,5 @@
 #!/bin/sh
-# Rewrites ../src/generated.rs from span_batch.fbs, with the newest compiler on PyPI.
+# Rewrites ../src/generated.rs from span_batch.fbs, with the release of flatc that is pinned below.
 set -eu
 cd "$(dirname "$0")"
 work=$(mktemp -d)

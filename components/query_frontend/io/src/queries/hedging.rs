@@ -61,7 +61,7 @@ impl Drop for Hedge<'_> {
     fn drop(&mut self) {
         let hedges = counter_vec(
             "vivace_query_frontend_hedged_requests_total",
-            "Requests that were also sent to another querier, by whether that one or a later one answered first: won or lost.",
+            "Requests that were also sent to another querier, by outcome: won if that hedge or a later hedge answered first, else lost.",
             &["outcome"],
         );
         hedges.with_label_values(&[self.outcome]).inc();
@@ -125,7 +125,7 @@ impl Hedging {
         tracing::warn!(%querier, duration = ?length, "ejecting a querier whose requests others had to answer; check its network and its access to the bucket");
     }
 
-    /// Removes the queriers whose last request another one has answered, unless that leaves none.
+    /// Removes the queriers whose last request another querier has answered, unless that leaves none.
     pub fn remove_overtaken(&self, queriers: &mut Vec<SocketAddr>) {
         let losses = self.losses.borrow();
         let has_no_losses = |querier: &SocketAddr| !losses.contains_key(querier);

@@ -29,7 +29,8 @@ const SAME_QUERIER_BACKOFF: Duration = Duration::from_millis(500);
 
 /// A request is hedged after this time, or after a third of its timeout if that is less.
 const HEDGE_DELAY: Duration = Duration::from_secs(2);
-/// The first hedge can go to a querier with the same fault, as when a zone fails. Each further one may crash another querier.
+/// The first hedge can go to a querier with the same fault, as when a zone fails. More hedges would spread a request that
+/// crashes queriers.
 const MAX_HEDGES: usize = 2;
 
 type Answer = Result<(Bytes, Gaps), TraceSourceError>;
