@@ -14,6 +14,7 @@ use vivace_shards::{Class, spawn};
 use crate::cluster::{Cluster, ClusterMember};
 use crate::error::{Error, ProduceError};
 use crate::inspection::Inspection;
+use crate::large_requests::TimedOutWrites;
 use crate::leader_check::{BrokerId, LeaderCheck, ReplicasByPartition};
 #[cfg(feature = "sim")]
 use crate::limits;
@@ -27,7 +28,7 @@ use crate::sim::{SimClient, SimMember, SimTopic, SimTopics};
 ///
 /// Its futures are awaited on shards.
 #[derive(Clone)]
-pub struct Kafka(Backend, Arc<LeaderCheck>);
+pub struct Kafka(Backend, Arc<LeaderCheck>, Arc<TimedOutWrites>);
 
 #[derive(Clone)]
 enum Backend {
@@ -61,13 +62,17 @@ impl Kafka {
             return Ok(Self::simulated(topic));
         }
         let cluster = Arc::new(Cluster::new(config)?);
-        Ok(Self(Backend::Cluster(cluster), Arc::default()))
+        Ok(Self::of(Backend::Cluster(cluster)))
     }
 
     /// A client of a simulated topic, for a process of its world.
     #[cfg(feature = "sim")]
     pub fn simulated(topic: SimTopic) -> Self {
-        Self(Backend::Simulated(SimClient::new(topic)), Arc::default())
+        Self::of(Backend::Simulated(SimClient::new(topic)))
+    }
+
+    fn of(backend: Backend) -> Self {
+        Self(backend, Arc::default(), Arc::default())
     }
 
     /// A topic that gets an id is not taken for a recreated one: it goes on without the id for as long as these commits name its old key.
@@ -152,12 +157,29 @@ impl Kafka {
         key: &str,
         record: Vec<Bytes>,
     ) -> Result<u64, ProduceError> {
+        let began = Instant::now();
         let written = either!(self, client => client.produce(partition, key, record).await);
         if let Err(ProduceError::Timeout { .. }) = written {
             // A deposed leader takes records and never acknowledges them, and the retry would go to it again.
             self.watch_leaders(&[partition]);
+            self.2.add(began);
         }
         written
+    }
+
+    /// Since when writes have timed out, if a large request for the offsets of `group` gets no response either. Sends that request
+    /// only after such a write.
+    #[boxed]
+    pub async fn large_requests_fail_since(&self, group: &str) -> Option<Instant> {
+        let since = self.2.since()?;
+        match either!(self, client => client.send_large_request(group).await) {
+            Err(Error::Unavailable { .. }) => Some(since),
+            // A rejection has come through the network too.
+            _ => {
+                self.2.clear();
+                None
+            }
+        }
     }
 
     /// Reads a partition from an offset on. The offset belongs to the topic that [`Kafka::open`] or [`Kafka::topic`] returned last.

@@ -6,6 +6,7 @@ mod cluster;
 mod error;
 mod inspection;
 mod kafka;
+mod large_requests;
 mod leader_check;
 pub mod limits;
 mod member;

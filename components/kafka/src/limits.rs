@@ -113,6 +113,12 @@ pub const LEADER_UNCONFIRMED: Duration = Duration::from_secs(15);
 /// A consumer that gets none of a partition's new records for so long is replaced, but at most once in [`RARE_LEADER_CHECK`].
 pub const CONSUMER_STALL: Duration = Duration::from_secs(10);
 
+/// The large request asks for the committed offsets of so many partitions. That takes 12 KB, which is more than a jumbo frame.
+pub const LARGE_REQUEST_PARTITIONS: u32 = 3000;
+
+/// For how long a write that has timed out is a reason to send the large request.
+pub const WRITE_TIMEOUT_REMEMBERED: Duration = Duration::from_secs(600);
+
 /// Writes that are under way when the process ends have this long, beside `write_timeout`.
 pub const CLOSE_GRACE: Duration = Duration::from_secs(3);
 

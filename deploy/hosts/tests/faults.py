@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from network import cut, wait
 
 FAULTS = {}
+LARGE_PACKETS = "ip length > 1400"
 
 
 @dataclass
@@ -89,8 +90,22 @@ def firewall(deployment, host, _):
 @fault
 def black_hole(deployment, host, _):
     """A host gets no large packets from the other hosts (an MTU black hole)"""
-    host.drop("ip length > 1400", peers(deployment, host))
+    host.drop(LARGE_PACKETS, peers(deployment, host))
     yield on_one(deployment, host, unusable=[host])
+
+
+@fault
+def black_hole_to_kafka(deployment, host, _):
+    """A host has an MTU black hole to Kafka"""
+    cut([host], deployment.servers.brokers, LARGE_PACKETS)
+    yield on_one(deployment, host)
+
+
+@fault
+def black_hole_to_bucket(deployment, host, _):
+    """A host has an MTU black hole to the object store"""
+    cut([host], [deployment.servers.bucket], LARGE_PACKETS)
+    yield on_one(deployment, host, is_seamless=host in deployment.querier_hosts)
 
 
 @fault

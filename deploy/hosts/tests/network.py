@@ -145,8 +145,8 @@ class Process:
         self.child.wait()
 
 
-def cut(these, those):
-    """Neither side hears the other."""
+def cut(these, those, match=""):
+    """Neither side gets the other's packets, or those that match."""
     for side, other in (these, those), (those, these):
         for host in side:
-            host.drop(senders=other)
+            host.drop(match, other)

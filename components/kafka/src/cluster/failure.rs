@@ -70,6 +70,17 @@ impl Failure {
         self.is_final() || self.is_no_partition
     }
 
+    /// Whether no broker has responded.
+    pub fn is_unanswered(&self) -> bool {
+        use Code::*;
+        matches!(
+            self.code,
+            Some(
+                OperationTimedOut | TimedOutQueue | BrokerTransportFailure | WaitingForCoordinator
+            )
+        )
+    }
+
     /// Whether only somebody who changes something can help.
     pub fn is_final(&self) -> bool {
         use Code::*;

@@ -13,9 +13,9 @@ use super::asker::{Asker, retry};
 use super::context::Context;
 use super::failure::Failure;
 use super::native::offsets;
-use super::{Cluster, discard};
+use super::{Cluster, beside, discard};
 use crate::error::Error;
-use crate::limits::{FIRST_TIMEOUT, GROUPS};
+use crate::limits::{FIRST_TIMEOUT, GROUPS, LARGE_REQUEST_PARTITIONS, REQUEST_TIMEOUT};
 use crate::member::CommittedOffset;
 
 type Client = BaseConsumer<Context>;
@@ -58,6 +58,25 @@ impl Cluster {
         self.ask_group("commit offsets to", group, commit).await?;
         self.lag.committed(group, &offsets);
         Ok(())
+    }
+
+    /// Asks for the offsets of partitions that need not exist. It has a client of its own, because a request that is lost blocks
+    /// its connection. Only a timeout is an error: any response has come through the network.
+    pub async fn send_large_request(&self, group: &str) -> Result<(), Error> {
+        let client = self.client("probe", self.settings.group(group)).await?;
+        let topic = self.settings.topic.clone();
+        let send = move || {
+            fetch(
+                &client,
+                &topic,
+                0..LARGE_REQUEST_PARTITIONS,
+                REQUEST_TIMEOUT,
+            )
+        };
+        match beside(send).await.flatten() {
+            Err(failure) if failure.is_unanswered() => Err(self.error("reach", failure)),
+            _ => Ok(()),
+        }
     }
 
     async fn ask_group<T: Send + 'static>(

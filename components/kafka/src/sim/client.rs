@@ -13,7 +13,7 @@ use super::state::State;
 use super::{Route, SimReader, SimTopic};
 use crate::error::{Error, ProduceError};
 use crate::leader_check::{BrokerId, ReplicasByPartition};
-use crate::limits::{FOLLOWER_TIMEOUT, KEY_BYTES, RECORD_BYTES, WRITE_GRACE};
+use crate::limits::{FOLLOWER_TIMEOUT, KEY_BYTES, RECORD_BYTES, REQUEST_TIMEOUT, WRITE_GRACE};
 use crate::member::CommittedOffset;
 use crate::record::{KafkaRecord, PartitionEnd, TopicMetadata};
 
@@ -123,6 +123,18 @@ impl SimClient {
         self.topic.changed.notify_waiters();
     }
 
+    fn loses_large_requests(&self) -> bool {
+        self.topic.cut_until().is_some() || self.topic.route() == Route::SmallRequestsOnly
+    }
+
+    pub async fn send_large_request(&self, _group: &str) -> Result<(), Error> {
+        if self.loses_large_requests() || self.topic.back_at(&[]).is_some() {
+            sleep(REQUEST_TIMEOUT).await;
+            return Err(unavailable("reach", "the request timed out"));
+        }
+        Ok(())
+    }
+
     pub async fn produce(
         &self,
         partition: u32,
@@ -138,7 +150,7 @@ impl SimClient {
             return Err(ProduceError::RecordTooLarge { bytes, limit });
         }
         let after = WRITE_TIMEOUT + WRITE_GRACE;
-        if self.topic.cut_until().is_some() || self.topic.is_isolated() {
+        if self.loses_large_requests() || self.topic.is_isolated() {
             sleep(after).await;
             return Err(ProduceError::Timeout { after });
         }

@@ -40,6 +40,8 @@ pub enum Route {
     ToOldLeader,
     /// None before that time.
     CutUntil(Instant),
+    /// All, but writes and other large requests are lost.
+    SmallRequestsOnly,
 }
 
 impl Durable for SimTopic {
@@ -107,7 +109,7 @@ impl SimTopic {
     fn cut_until(&self) -> Option<Instant> {
         match self.route() {
             Route::CutUntil(until) => Some(until).filter(|until| Instant::now() < *until),
-            Route::ToAll | Route::ToOldLeader => None,
+            Route::ToAll | Route::ToOldLeader | Route::SmallRequestsOnly => None,
         }
     }
 

@@ -109,6 +109,40 @@ fn a_silent_broker_is_waited_for() -> Result {
     })
 }
 
+/// A broker answers the large request, although its partitions do not exist.
+#[test]
+fn after_a_write_has_timed_out_large_requests_fail_until_the_broker_answers_one() -> Result {
+    let Some(cluster) = Cluster::start()? else {
+        return Ok(());
+    };
+    let mut config = cluster.config("large-requests");
+    config.write_timeout = secs(1);
+    let cluster = Arc::new(cluster);
+    on_shard(move || {
+        let (config, cluster) = (config.clone(), Arc::clone(&cluster));
+        async move {
+            let kafka = Kafka::new(&config)?;
+            kafka.open().await?;
+            while write(&kafka, 0, "first").await.is_err() {}
+            while kafka.large_requests_fail_since("group").await.is_some() {}
+
+            cluster.hold(0, true)?;
+            assert_eq!(kafka.large_requests_fail_since("group").await, None);
+            let began = Instant::now();
+            assert!(write(&kafka, 0, "lost").await.is_err());
+            let since = kafka.large_requests_fail_since("group").await;
+            assert!(since.is_some_and(|since| since >= began), "{since:?}");
+
+            cluster.hold(0, false)?;
+            while kafka.large_requests_fail_since("group").await.is_some() {
+                assert!(began.elapsed() < Duration::from_secs(120));
+            }
+            Ok(())
+        }
+    });
+    Ok(())
+}
+
 /// Requests for offsets time out while the broker is away. It comes back with its data, and then without.
 #[test]
 fn clients_outlive_their_broker() -> Result {

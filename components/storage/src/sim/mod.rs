@@ -37,6 +37,8 @@ const PAGE_KEYS: usize = 1_000;
 const CUT_TIMEOUT: Duration = Duration::from_secs(60);
 const CUT_RETRY: Duration = Duration::from_secs(1);
 
+const PACKET_BYTES: u64 = 1_400;
+
 struct Object {
     bytes: Bytes,
     last_modified: DateTime<Utc>,
@@ -55,6 +57,8 @@ pub struct SimStore {
     largest: Rc<RefCell<BTreeMap<String, usize>>>,
     /// The requests of this handle get no response.
     is_cut: Rc<Cell<bool>>,
+    /// Its reads of more than one packet get no response.
+    loses_large_reads: Rc<Cell<bool>>,
 }
 
 impl Durable for SimStore {
@@ -113,6 +117,7 @@ impl SimStore {
     pub fn with_own_route(&self) -> Self {
         Self {
             is_cut: Rc::default(),
+            loses_large_reads: Rc::default(),
             ..self.clone()
         }
     }
@@ -120,6 +125,11 @@ impl SimStore {
     /// While the route is cut, requests hang until their timeout.
     pub fn set_cut(&self, is_cut: bool) {
         self.is_cut.set(is_cut);
+    }
+
+    /// An MTU black hole: reads of large ranges hang until their timeout.
+    pub fn set_loses_large_reads(&self, loses: bool) {
+        self.loses_large_reads.set(loses);
     }
 
     /// All objects by key.
@@ -210,13 +220,7 @@ impl SimStore {
         action: impl Fn(&mut BTreeMap<String, Object>) -> Result<T, Error>,
     ) -> Result<T, Error> {
         *self.requests.borrow_mut().entry(operation).or_default() += 1;
-        let began = time::Instant::now();
-        while self.is_cut.get() {
-            if began.elapsed() >= CUT_TIMEOUT {
-                return Err(failure(operation, key, "the request timed out"));
-            }
-            time::sleep(CUT_RETRY).await;
-        }
+        hang_while(&self.is_cut, operation, key).await?;
         let effect = self.strike(operation, key);
         let mut late = match effect {
             Some(Effect::Late(delay)) => delay,
@@ -277,6 +281,17 @@ impl SimStore {
     }
 }
 
+async fn hang_while(is_lost: &Cell<bool>, operation: Operation, key: &str) -> Result<(), Error> {
+    let began = time::Instant::now();
+    while is_lost.get() {
+        if began.elapsed() >= CUT_TIMEOUT {
+            return Err(failure(operation, key, "the request timed out"));
+        }
+        time::sleep(CUT_RETRY).await;
+    }
+    Ok(())
+}
+
 async fn perform<T>(
     operation: Operation,
     key: &str,
@@ -320,6 +335,10 @@ pub(crate) async fn get(key: &str) -> Result<Bytes, Error> {
 }
 
 pub(crate) async fn get_range(key: &str, range: Range<u64>) -> Result<Bytes, Error> {
+    if let Some(store) = current().filter(|_| range.end.saturating_sub(range.start) > PACKET_BYTES)
+    {
+        hang_while(&store.loses_large_reads, Operation::Get, key).await?;
+    }
     let action = |objects: &mut BTreeMap<String, Object>| {
         let bytes = &find(objects, key)?.bytes;
         let len = bytes.len() as u64;

@@ -1,11 +1,15 @@
 //! A replica that has lost Kafka or the bucket is not ready while all other replicas are healthy, so that load balancers pass it over.
 //!
 //! It is out only while another replica is in. So in a common outage, a brownout or a rolling restart, all stay ready.
+//!
+//! Small requests pass through an MTU black hole, so each dependency is also probed with a large request.
 
+use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::{join, join_all};
+use futures_util::future::{join_all, join4};
+use vivace_block::keys::{BlockObject, block_object};
 use vivace_kafka::Kafka;
 use vivace_messages::Shortfalls;
 use vivace_protocol::internal::Request;
@@ -13,12 +17,17 @@ use vivace_redaction::Redactions;
 use vivace_ring::Rings;
 use vivace_shards::metrics::gauge;
 use vivace_shards::time::{Instant, sleep, timeout};
+use vivace_storage::{Blocklist, Storage};
 
 use super::{Connections, PeerRequest};
 
 /// Between two rounds. It is also the timeout of a round's requests.
 const ROUND: Duration = Duration::from_secs(2);
-const KAFKA_PROBE: Duration = Duration::from_secs(5);
+/// The interval and the timeout of probes.
+const PROBE: Duration = Duration::from_secs(5);
+/// More than a jumbo frame.
+const LARGE_READ_BYTES: u64 = 12 << 10;
+const PROBED_TENANTS: usize = 16;
 
 /// A dependency is reachable if it has responded within this time.
 const REACHABLE: Duration = Duration::from_secs(10);
@@ -33,6 +42,12 @@ const PARTITION: u32 = 0;
 
 pub struct ReplicaHealth {
     pub kafka: Kafka,
+    /// The topic that gets the exports of tenants with sampling policies.
+    pub adaptive_topic: Option<Kafka>,
+    /// A consumer group whose offsets this replica may read.
+    pub group: &'static str,
+    pub storage: Storage,
+    pub blocklist: Arc<Blocklist>,
     /// They are read from the bucket every few seconds.
     pub redactions: Arc<Redactions>,
     pub rings: Rings,
@@ -49,22 +64,39 @@ impl ReplicaHealth {
             "vivace_replica_unready",
             "1 while this replica is not ready because it has lost Kafka or the bucket, and all other replicas have both.",
         );
-        let kafka_responded_at = std::cell::Cell::new(Instant::now());
-        let probing = async {
-            loop {
-                let began = Instant::now();
-                if self.reaches_kafka().await {
-                    kafka_responded_at.set(began);
-                }
-                sleep(KAFKA_PROBE.saturating_sub(began.elapsed())).await;
+        // When each probe last had a response.
+        let [ends, writes, blocks] = [(); 3].map(|()| Cell::new(Instant::now()));
+        let probing_ends = repeat(async |began| {
+            if self.reaches_kafka().await {
+                ends.set(began);
             }
-        };
+        });
+        let probing_writes = repeat(async |began| {
+            writes.set(self.writes_fail_since().await.unwrap_or(began));
+        });
+        let probing_blocks = repeat(async |began| {
+            if self.reads_blocks().await {
+                blocks.set(began);
+            }
+        });
         let deciding = async {
             let (mut reachable_since, mut is_out) = (Instant::now(), false);
             loop {
                 sleep(ROUND).await;
-                let (silence, dependency) = (kafka_responded_at.get().elapsed(), "Kafka")
-                    .max((self.redactions.age(), "the bucket"));
+                let silences = [
+                    (ends.get().elapsed(), "Kafka"),
+                    (self.redactions.age(), "the bucket"),
+                    (
+                        writes.get().elapsed(),
+                        "Kafka with large requests (check the MTU)",
+                    ),
+                    (
+                        blocks.get().elapsed(),
+                        "the bucket with large reads (check the MTU)",
+                    ),
+                ];
+                let longest = silences.iter().map(|(silence, _)| *silence).max();
+                let silence = longest.unwrap_or_default();
                 if silence >= REACHABLE {
                     reachable_since = Instant::now();
                 }
@@ -75,6 +107,9 @@ impl ReplicaHealth {
                 is_out = is_impaired && self.are_others_healthy().await;
                 unready_gauge.set(is_out.into());
                 if is_out && !was_out {
+                    // If small requests fail too, the MTU is not the cause.
+                    let failing = silences.iter().find(|(silence, _)| *silence >= REACHABLE);
+                    let dependency = failing.map_or("Kafka or the bucket", |(_, name)| name);
                     let cause = format!(
                         "this replica has not reached {dependency} for {UNREACHABLE:?}, and all other replicas are healthy"
                     );
@@ -86,13 +121,32 @@ impl ReplicaHealth {
                 }
             }
         };
-        join(probing, deciding).await;
+        join4(probing_ends, probing_writes, probing_blocks, deciding).await;
     }
 
     async fn reaches_kafka(&self) -> bool {
         let is_confirmed = self.kafka.unconfirmed_leader(PARTITION).is_none();
-        let ends = timeout(KAFKA_PROBE, self.kafka.ends_of_available(&[PARTITION])).await;
+        let ends = timeout(PROBE, self.kafka.ends_of_available(&[PARTITION])).await;
         is_confirmed && matches!(ends, Ok(Ok(ends)) if ends.contains_key(&PARTITION))
+    }
+
+    async fn writes_fail_since(&self) -> Option<Instant> {
+        let topics = [&self.kafka].into_iter().chain(&self.adaptive_topic);
+        let probes = topics.map(|topic| topic.large_requests_fail_since(self.group));
+        join_all(probes).await.into_iter().flatten().min()
+    }
+
+    /// Reads the start of the largest of the tenants' newest blocks. An error is a response too, and without a block no query needs one.
+    async fn reads_blocks(&self) -> bool {
+        let newest = |tenant: &String| self.blocklist.snapshot(tenant).live.first().cloned();
+        let tenants = self.blocklist.tenants();
+        let newest = tenants.iter().filter_map(newest).take(PROBED_TENANTS);
+        let Some(block) = newest.max_by_key(|block| block.size) else {
+            return true;
+        };
+        let key = block_object(&block.tenant_id, block.block_id, BlockObject::Data);
+        let range = 0..block.size.min(LARGE_READ_BYTES);
+        (timeout(PROBE, self.storage.get_range(&key, range)).await).is_ok()
     }
 
     /// Silence, an error and an earlier release count as no.
@@ -111,5 +165,14 @@ impl ReplicaHealth {
         });
         let answers = join_all(asked).await;
         !answers.is_empty() && answers.iter().all(|answer| matches!(answer, Ok(Ok(_))))
+    }
+}
+
+/// Runs a probe for ever, and passes it the time at which it begins.
+async fn repeat(probe: impl AsyncFn(Instant)) {
+    loop {
+        let began = Instant::now();
+        probe(began).await;
+        sleep(PROBE.saturating_sub(began.elapsed())).await;
     }
 }

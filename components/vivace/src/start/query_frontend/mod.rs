@@ -3,6 +3,8 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use vivace_commits::Mirror;
+use vivace_kafka::Kafka;
 use vivace_messages::Message;
 use vivace_querier::Querier;
 use vivace_query_frontend_io::{
@@ -83,9 +85,14 @@ pub fn start_replica_health(
     shard: &Shard,
     cluster: &Cluster,
     store: &Store,
+    adaptive_topic: Option<&Kafka>,
 ) -> Result<RunningModule, BoxError> {
     let health = ReplicaHealth {
         kafka: cluster.kafka()?.clone(),
+        adaptive_topic: adaptive_topic.cloned(),
+        group: Mirror::KEY.group,
+        storage: store.storage()?,
+        blocklist: Arc::clone(&store.query_blocklist),
         redactions: Arc::clone(&store.redactions),
         rings: cluster.rings()?.clone(),
         own_id: cluster.instance().id.clone(),

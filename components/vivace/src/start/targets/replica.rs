@@ -76,7 +76,9 @@ impl Sequence<'_> {
         let workers = query_frontend::cluster_workers(shard, cluster, store, Some(shards))?;
         let queries = self.connect_queries(workers, querier);
         if shard.id == 0 {
-            self.add(query_frontend::start_replica_health(shard, cluster, store)?);
+            self.add(query_frontend::start_replica_health(
+                shard, cluster, store, adaptive,
+            )?);
         }
         let querier = of_builder.querier()?;
         self.add(block_builder::start_in_replica(

@@ -277,6 +277,40 @@ fn a_replica_without_kafka_or_the_bucket_is_not_ready_unless_another_has_lost_on
 }
 
 #[test]
+fn a_replica_behind_an_mtu_black_hole_is_not_ready_until_the_repair() -> Result {
+    for_seeds(1, |replicas| {
+        let (world, impaired) = (&replicas.world, replicas.member(2));
+        let readiness = || world.call(async { Ok(probe::get(http_port(2), "/ready").await) });
+        world.load(15)?;
+        // Until the blocklists have a block.
+        world.go_on(6 * MINUTE)?;
+        for dependency in ["the bucket", "Kafka"] {
+            world.go_on(45 * SECOND)?;
+            match dependency {
+                "Kafka" => impaired.topic.set_route(Route::SmallRequestsOnly),
+                _ => impaired.bucket.set_loses_large_reads(true),
+            }
+            let began = world.cluster.sim.now();
+            world.call(async { Ok(probe::write_to_other_tenant(2).await) })?;
+            // It stays out without any traffic.
+            for after in [30 * SECOND, 90 * SECOND] {
+                world.go_on(began + after - world.cluster.sim.now())?;
+                let (status, text) = readiness()?;
+                let names_the_cause = text.contains(dependency) && text.contains("MTU");
+                assert!(status == 503 && names_the_cause, "{status} {text}");
+            }
+            replicas.probed(|| world.go_on(15 * SECOND))?;
+            assert_eq!(replicas.probe.failures.take(), []);
+
+            impaired.bucket.set_loses_large_reads(false);
+            impaired.topic.set_route(Route::ToAll);
+            replicas.wait_until_ready(2)?;
+        }
+        Ok(())
+    })
+}
+
+#[test]
 fn a_replica_serves_during_its_shutdown_delay() -> Result {
     for_seeds(1, |replicas| {
         crate::shutdown_delay::begin(&replicas.world.cluster, "vivace-0")?;

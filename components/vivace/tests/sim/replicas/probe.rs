@@ -113,6 +113,19 @@ impl Probe {
     }
 }
 
+/// Sends a span that nobody counts. Returns the status.
+pub async fn write_to_other_tenant(replica: u16) -> u16 {
+    let mut books = Books::default();
+    let trace = books.begin("other", |_| true);
+    let request = books.request(&[(trace, Kind::Ordinary)]);
+    let post = Request::post("/v1/traces").header("content-type", "application/x-protobuf");
+    let post = post.header("x-scope-orgid", "other");
+    let body = books.sending(request).1;
+    exchange(RECEIVER + replica, post, body, 2 * REQUEST_TIMEOUT)
+        .await
+        .0
+}
+
 /// The stored spans of the sampled tenant.
 pub async fn count_sampled(port: u16) -> Result<f64> {
     let (status, text) = count(port, SAMPLED).await;
