@@ -8,6 +8,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use uuid::Uuid;
+use vivace_backend_scheduler::limits::FINAL_BYTES;
 use vivace_block::keys::{BlockObject, block_object};
 use vivace_block::{BlockMeta, Replaces};
 use vivace_block_reader::limits::REQUEST_BYTES;
@@ -140,6 +141,7 @@ impl Worker {
         let all: Vec<&BlockMeta> = metas.iter().collect();
         (options.format, options.dedicated) = output_options(&all, &options.dedicated);
         (options.tenant, options.block_id) = (tenant.to_owned(), block);
+        options.is_short_lived = is_merged_again(metas);
         if metas.len() == 1 {
             // A redaction has to succeed, and makes no row larger.
             options.bounds = options.bounds.for_any_row();
@@ -171,6 +173,14 @@ impl Worker {
         written.map_err(Error::store("write the index"))?;
         Ok(Some(built))
     }
+}
+
+/// Whether the inputs are first blocks that are too small to give a final block. Their window gathers up to 30 such outputs, and
+/// merges them when it is at rest. This depends on the inputs alone, so that a repeated job writes the same block.
+fn is_merged_again(inputs: &[BlockMeta]) -> bool {
+    let is_first = |meta: &BlockMeta| meta.origin.is_some() && meta.sidecar_revision == 0;
+    let bytes = (inputs.iter().map(|meta| meta.size)).fold(0, u64::saturating_add);
+    inputs.len() > 1 && inputs.iter().all(is_first) && bytes < FINAL_BYTES
 }
 
 /// `data.parquet` on its way.

@@ -15,6 +15,7 @@ use crate::error::CopyError;
 use crate::file::{DataFile, Sums};
 use crate::limits::{COPIED_BYTES, LARGE_ROW_SPANS, ROW_GROUP_SPANS, SPAN_BYTES};
 use crate::limits::{COPIED_PAGE_OWNERS, SPANS_PER_PAUSE};
+use crate::limits::{SHORT_LIVED_PAGE_OWNERS, SHORT_LIVED_ROW_GROUP_SPANS};
 use crate::pool::Pool;
 use crate::table::Estimate;
 use crate::{Built, EncodeError, Options, Sink, WriteError};
@@ -46,6 +47,9 @@ pub struct BlockCopier<'w> {
     bytes: u64,
     /// Spans of the row group.
     spans: u64,
+    /// Where row groups and pages end.
+    row_group_spans: u64,
+    page_owners: usize,
     last: Option<TraceId>,
     sums: Sums,
 }
@@ -65,8 +69,14 @@ impl<'w> BlockCopier<'w> {
         let (of_rows, others): (Vec<Group>, Vec<Group>) =
             (Group::ALL.iter()).partition(|group| matches!(group, Group::Row | Group::Stats));
         let groups = others.into_iter().chain(of_rows);
+        let (row_group_spans, page_owners) = match options.is_short_lived {
+            true => (SHORT_LIVED_ROW_GROUP_SPANS, SHORT_LIVED_PAGE_OWNERS),
+            false => (ROW_GROUP_SPANS, COPIED_PAGE_OWNERS),
+        };
         Ok(Self {
             options,
+            row_group_spans,
+            page_owners,
             file,
             groups: groups
                 .map(|group| CopiedGroup::new(&layout.schema, group))
@@ -115,7 +125,7 @@ impl<'w> BlockCopier<'w> {
             pool: &self.pool,
             pause: &mut pause,
             rows: 0,
-            owners: COPIED_PAGE_OWNERS,
+            owners: self.page_owners,
         };
         let (mut kept, mut added) = (0, 0);
         for group in &mut self.groups {
@@ -139,7 +149,7 @@ impl<'w> BlockCopier<'w> {
         self.sums.spans += added;
         self.spans += added;
         // The next rows are likely as many as these: end where that is nearest to the target.
-        let is_full = self.spans + added / 2 >= ROW_GROUP_SPANS
+        let is_full = self.spans + added / 2 >= self.row_group_spans
             || self.bytes > self.options.row_group_bytes
             || of_leaf > bounds.dictionary_bytes
             || kept > COPIED_BYTES;
@@ -162,7 +172,7 @@ impl<'w> BlockCopier<'w> {
             pool: &self.pool,
             pause,
             rows: 0,
-            owners: COPIED_PAGE_OWNERS,
+            owners: self.page_owners,
         };
         let mut chunks = std::mem::take(&mut self.chunks);
         if chunks.is_empty() {

@@ -40,6 +40,14 @@ pub fn merge_within(
     without: &HashSet<TraceId>,
     bounds: Bounds,
 ) -> Result<Option<(Block, u64)>, Error> {
+    merge_with(blocks, without, &|options| options.bounds = bounds)
+}
+
+pub fn merge_with(
+    blocks: &[Block],
+    without: &HashSet<TraceId>,
+    change: &dyn Fn(&mut Options),
+) -> Result<Option<(Block, u64)>, Error> {
     let files: Vec<_> = blocks
         .iter()
         .map(|(_, data)| Memory::new(data.clone()))
@@ -58,7 +66,8 @@ pub fn merge_within(
     let metas: Vec<&BlockMeta> = blocks.iter().map(|(meta, _)| meta).collect();
     let (format, dedicated) = output_options(&metas, &vivace_block::dedicated::default_columns());
     let mut options = Options::new(format, "tenant", Uuid::nil());
-    (options.dedicated, options.bounds) = (dedicated, bounds);
+    options.dedicated = dedicated;
+    change(&mut options);
     let mut sink = BytesMut::new();
     let mut without = Vec::from_iter(without.iter().copied());
     without.sort_unstable();

@@ -10,12 +10,12 @@ use vivace_block::Format;
 use vivace_block::schema::Column;
 use vivace_block_reader::{OpenBlock, Part, Ranges};
 use vivace_block_writer::Options;
-use vivace_block_writer::limits::ROW_GROUP_SPANS;
+use vivace_block_writer::limits::{ROW_GROUP_SPANS, SHORT_LIVED_ROW_GROUP_SPANS};
 use vivace_model::{SpanBatch, SpanBatchBuilder};
 use vivace_pause::{block_on, never};
 
 use crate::common::{batch, options, write};
-use crate::compactor::common::{Block, leaves, merged, written_block};
+use crate::compactor::common::{Block, leaves, merge_with, merged, written_block};
 use crate::compactor::support::random::Random;
 use crate::compactor::support::{Memory, load};
 use crate::pages::plain_span;
@@ -129,7 +129,8 @@ fn row_groups_end_near_their_number_of_spans() {
     let spans = ROW_GROUP_SPANS * 3 / 2;
     let written =
         |seed| written_block(&[load::batch(seed, spans / 3)], Format::VParquet5, u64::MAX);
-    let ((meta, data), _) = merged(&[1, 2, 3].map(written), &HashSet::new()).unwrap();
+    let inputs = [1, 2, 3].map(written);
+    let ((meta, data), _) = merged(&inputs, &HashSet::new()).unwrap();
     let block = block_on(OpenBlock::open(&meta, &Memory::new(data))).unwrap();
     let [first, _] = block.row_groups() else {
         panic!("two row groups");
@@ -139,4 +140,14 @@ fn row_groups_end_near_their_number_of_spans() {
         of_first.abs_diff(ROW_GROUP_SPANS) < ROW_GROUP_SPANS / 4,
         "{of_first}"
     );
+
+    // The scheduler's estimate lets a job have more short-lived blocks.
+    let short_lived = merge_with(&inputs, &HashSet::new(), &|options| {
+        options.is_short_lived = true
+    });
+    let ((short_lived, _), _) = short_lived.unwrap().unwrap();
+    let of_each = spans / u64::from(short_lived.total_records);
+    assert!(of_each < SHORT_LIVED_ROW_GROUP_SPANS * 3 / 2, "{of_each}");
+    assert!(4 * short_lived.row_group_bytes() < meta.row_group_bytes());
+    assert_eq!(short_lived.total_objects, meta.total_objects);
 }
