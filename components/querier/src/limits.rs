@@ -37,6 +37,9 @@ pub const BLOCKS_PER_LATE_TRACE: usize = 32;
 /// Looks at bloom filters to find that out for some batches.
 pub const LATE_LOOKUPS: usize = 8192;
 
+/// Pages of trace IDs whose spans are read one by one for that. With more, their row group is read whole, in fewer round trips.
+pub const LATE_ID_PAGES: usize = 3;
+
 /// Live batches that are looked at between two pauses, where that takes little.
 pub const BATCHES_PER_BREATH: usize = 16;
 

@@ -5,15 +5,19 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use vivace_block::BlockMeta;
+use vivace_block_reader::OpenBlock;
 use vivace_columns::{Bitmap, Chunk, Column, in_both, known_kind};
 use vivace_model::{Identity, TraceId};
 use vivace_protocol::internal::Cost;
 use vivace_traceql::Intrinsic;
 
+use super::source::prune::Candidates;
+use super::split::ids::Rows;
 use super::walk::{VisitError, Visitor};
 use crate::Error;
 use crate::FoundMemory;
 use crate::Querier;
+use crate::limits::LATE_ID_PAGES;
 
 /// The contents of spans without times are not read, so all of these with one ID and kind are equal.
 type Span = (TraceId, Identity);
@@ -31,10 +35,30 @@ impl Querier {
             spans: Vec::new(),
             memory: FoundMemory::default(),
         };
-        self.walk_block(tenant, meta, (0, 1), &mut listing, &mut Cost::default())
+        let rows = self.rows(tenant, meta);
+        let open = self.open_block(tenant, meta, &rows).await;
+        let open = self.judged(meta, open).await?;
+        let (candidates, cost) = (
+            Candidates::of_slice(rows_to_read(&open, traces)),
+            &mut Cost::default(),
+        );
+        self.walk_candidates(tenant, meta, ((0, 1), &candidates), &mut listing, cost)
             .await?;
         Ok(listing.spans)
     }
+}
+
+/// The pages of trace IDs that can have the traces, or their whole row group if they are many. One late span must not decode a
+/// quarter of a million others, and leave them in the cache.
+fn rows_to_read(open: &OpenBlock, traces: &[TraceId]) -> Vec<Rows> {
+    let mut all = Vec::new();
+    for (number, group) in open.row_groups().iter().enumerate() {
+        match group.rows_with_any(traces) {
+            pages if pages.len() > LATE_ID_PAGES => all.push((number, 0..group.rows)),
+            pages => all.extend(pages.into_iter().map(|rows| (number, rows))),
+        }
+    }
+    all
 }
 
 struct Listing<'t> {

@@ -1,4 +1,4 @@
-//! Searches with a limit over a large row group.
+//! Searches with a limit, and lookups of late spans, over a large row group.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -112,6 +112,42 @@ fn a_limit_gives_the_first_traces_for_fewer_spans() {
             assert!(inspected.contains(&spans), "{query}: {spans} spans");
             assert_eq!(search(&querier, &meta, query, 20).await?, (cold, spans));
         }
+        Ok(())
+    });
+}
+
+#[test]
+fn late_spans_are_found_in_their_pages_without_decoding_the_row_group() {
+    simulate(|| async {
+        let (meta, data) = block().await?;
+        let mut cached = Vec::new();
+        // The borders of pages; then more pages than are read one by one.
+        for traces in [
+            vec![999, 1000, TRACES - 1],
+            Vec::from_iter((0..TRACES).step_by(2000)),
+        ] {
+            let mut builder = SpanBatchBuilder::new();
+            let resource = builder.resource(0, StringId(0), &[])?;
+            let scope = builder.scope(StringId(0), StringId(0), 0, StringId(0))?;
+            for (trace, is_retry) in traces.iter().flat_map(|trace| [(trace, 1), (trace, 0)]) {
+                let span = trace * SPANS_PER_TRACE;
+                let id = TraceId((u128::from(trace + 1) << 100).to_be_bytes());
+                builder.end_span(SpanRow {
+                    start_unix_nano: 1_000_000_001 + span - is_retry,
+                    end_unix_nano: 2_000_000_000 + span * 2,
+                    ..span_row(id, SpanId((span + 1).to_be_bytes()), resource, scope)
+                })?;
+            }
+            let batches = [(0, builder.finish().ok_or("no spans")?)];
+            let caches = QuerierCaches::new(256 << 20);
+            let querier = Querier::new(Rc::new(Bucket::of(&meta, data.clone())), caches.clone());
+            let (tenant, blocks) = (TENANT.into(), vec![Arc::clone(&meta)]);
+            let found = querier.stored_rows(&tenant, blocks, Vec::new(), &batches);
+            let retries = Vec::from_iter((0..2 * traces.len() as u32).step_by(2));
+            assert_eq!(found.await?, [retries]);
+            cached.push(caches.used());
+        }
+        assert!(2 * cached[0] < cached[1], "{cached:?}");
         Ok(())
     });
 }

@@ -103,6 +103,13 @@ pub(crate) struct Candidates<'p> {
 }
 
 impl Candidates<'_> {
+    pub fn of_slice(rows: Vec<Rows>) -> Self {
+        Self {
+            slice: Some(rows),
+            ..Self::default()
+        }
+    }
+
     /// The widest gap that a read should bridge, given the store's. A job that reads very little can afford more concurrent requests.
     pub fn request_bytes(&self, of_store: u64) -> u64 {
         let is_few = |rows: &Vec<_>| rows.len() <= UNSPLIT_GRANULES;
