@@ -176,16 +176,17 @@ async fn drive<S>(
     S: AsyncRead + AsyncWrite + Unpin + 'static,
 {
     let options = &server.options;
-    let (opened_at, is_drained) = (Instant::now(), &Cell::new(false));
+    let is_drained = &Cell::new(false);
     let service = service_fn({
-        let activity = Rc::clone(activity);
+        let (activity, of_shard) = (Rc::clone(activity), ShardConnections::of(options));
         move |request: http::Request<Incoming>| {
             // An idle HTTP/1 connection stays open, since closing it would race with the client's next request.
             let (is_draining, is_h2) = (
                 server.draining.is_set(),
                 request.version() == http::Version::HTTP_2,
             );
-            is_drained.set(is_draining && is_h2 && opened_at.elapsed() >= MIN_DRAINED_AGE);
+            is_drained.set(is_draining && is_h2 && activity.opened_at.elapsed() >= MIN_DRAINED_AGE);
+            let is_last = of_shard.evicts_as_surplus(&activity) || is_draining;
 
             let progress = options.body_progress;
             let has_body = !request.body().is_end_stream();
@@ -204,7 +205,7 @@ async fn drive<S>(
             let router = Rc::clone(&server.router);
             async move {
                 let mut response = router.dispatch(incoming).await;
-                if is_draining && !is_h2 {
+                if is_last && !is_h2 {
                     response.headers_mut().insert(
                         http::header::CONNECTION,
                         http::HeaderValue::from_static("close"),

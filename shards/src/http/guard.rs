@@ -67,6 +67,7 @@ enum Next {
 pub(crate) struct Activity {
     /// Since when it is to close because its shard has too many connections.
     pub(super) evicted_at: Cell<Option<Instant>>,
+    pub(super) opened_at: Instant,
     has_tls: bool,
     /// The read buffer that it keeps while it is idle.
     read_buffer_bytes: Cell<usize>,
@@ -95,6 +96,7 @@ impl Activity {
     pub(crate) fn new(has_tls: bool) -> Rc<Self> {
         Rc::new(Self {
             evicted_at: Cell::new(None),
+            opened_at: Instant::now(),
             has_tls,
             read_buffer_bytes: Cell::new(0),
             read: Cell::new(0),
@@ -139,6 +141,11 @@ impl Activity {
             activity: Rc::clone(self),
             pause: self.pauses.iter().map(Cell::get).sum::<Duration>() / PAUSES as u32,
         }
+    }
+
+    /// Whether it has had no request yet.
+    pub(super) fn is_new(&self) -> bool {
+        self.served.get() == 0
     }
 
     pub(super) fn memory_bytes(&self) -> u64 {

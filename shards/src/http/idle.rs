@@ -1,4 +1,7 @@
-//! The ceiling of a shard's connections, in memory and in number. Above it, those that have been idle the longest are closed.
+//! The ceiling of a shard's connections, in memory and in number.
+//!
+//! Above it, a new connection is closed after its first request, so only the surplus reconnects. Closing the connection that has been
+//! idle the longest would hit the exporter that sends next, and so every exporter in turn.
 
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
@@ -18,6 +21,9 @@ use crate::{Class, context, shard_count, spawn};
 
 /// A connection that was used more recently may be about to send, or to flush its response.
 const MIN_IDLE: Duration = Duration::from_secs(1);
+
+/// A connection that has been idle for so long gives way to new ones. SDKs export every 5 s.
+const LONG_IDLE: Duration = Duration::from_secs(30);
 
 /// For how long an HTTP/2 client may take to acknowledge the GOAWAY. Calls that it has sent by then are served.
 const GOAWAY_GRACE: Duration = Duration::from_secs(1);
@@ -68,6 +74,8 @@ impl ShardConnections {
             key,
             charge: memory::charge(0, Kind::Connection),
         };
+        // Its first request may be there already, and must find it counted.
+        entry.resize(activity.memory_bytes());
         poll_fn(|context| {
             // An evicted connection sends its GOAWAY here, and serves a request that has just arrived.
             let poll = connection.as_mut().poll(context);
@@ -82,20 +90,50 @@ impl ShardConnections {
         .await
     }
 
-    /// Evicts down to seven eighths of the ceiling, so that one search serves many new connections.
-    fn evict_longest_idle(&self) {
+    /// Evicts the connections that have been idle for long, down to seven eighths of the ceiling. The newest idle ones follow only if
+    /// the others have grown beyond the ceiling, or if they leave the listener no places for the surplus.
+    fn evict_idle(&self) {
         let open = self.open.borrow();
-        let all = open.iter().map(|(_, entry)| (entry.0.idle_time(), entry));
-        let mut idle = Vec::from_iter(all.filter(|(time, _)| *time >= MIN_IDLE));
-        idle.cold_sort_by_key(|(time, _)| *time);
-        let (mut bytes, mut count) = (self.bytes.get(), open.len());
-        while (bytes > self.max_bytes / 8 * 7 || count > self.max_count.get() / 8 * 7)
-            && let Some((_, (activity, waker))) = idle.pop()
-        {
-            (bytes, count) = (bytes.saturating_sub(activity.memory_bytes()), count - 1);
-            activity.evicted_at.update(|at| at.or(Some(Instant::now())));
+        let entries = open.iter().map(|(_, entry)| entry);
+        let staying = Vec::from_iter(entries.filter(|(one, _)| one.evicted_at.get().is_none()));
+        let (mut bytes, mut young_bytes, mut idle) = (0, 0, Vec::new());
+        for entry @ (activity, _) in staying.iter().copied() {
+            bytes += activity.memory_bytes();
+            if activity.opened_at.elapsed() < MIN_IDLE {
+                young_bytes += activity.memory_bytes();
+            }
+            let time = activity.idle_time();
+            if time >= MIN_IDLE {
+                idle.push((
+                    (time >= LONG_IDLE).then_some(time),
+                    activity.opened_at,
+                    entry,
+                ));
+            }
+        }
+        idle.cold_sort_by_key(|(long_idle, opened_at, _)| (*long_idle, *opened_at));
+        let mut count = staying.len();
+        while let Some((long_idle, _, (activity, waker))) = idle.pop() {
+            let max_bytes = match long_idle {
+                Some(_) => self.max_bytes / 8 * 7,
+                None => self.max_bytes.saturating_add(young_bytes),
+            };
+            if bytes <= max_bytes && count <= self.max_count.get() / 8 * 7 {
+                break;
+            }
+            (bytes, count) = (bytes - activity.memory_bytes(), count - 1);
+            activity.evicted_at.set(Some(Instant::now()));
             waker.wake_by_ref();
         }
+    }
+
+    /// To be called when a request begins. Returns whether its connection is new and above the ceiling, and so ends with the response.
+    pub fn evicts_as_surplus(&self, activity: &Activity) -> bool {
+        let is_surplus = activity.is_new() && self.is_full();
+        if is_surplus {
+            activity.evicted_at.update(|at| at.or(Some(Instant::now())));
+        }
+        is_surplus
     }
 }
 
@@ -121,7 +159,7 @@ impl ConnectionEntry {
             let all = Rc::clone(&self.all);
             let evict = async move {
                 while all.is_full() {
-                    all.evict_longest_idle();
+                    all.evict_idle();
                     sleep(SEARCH_INTERVAL).await;
                 }
                 all.is_evicting.set(false);

@@ -219,7 +219,7 @@ fn requests_deadlines_and_timeouts_in_simulated_time() {
 }
 
 #[test]
-fn the_longest_idle_connections_are_closed_at_their_ceiling() {
+fn above_their_ceiling_new_connections_are_closed_until_others_have_been_idle_for_long() {
     const LIMIT: u64 = 8 << 20;
     let ended = Sim::new(1).memory_limit(LIMIT).run(|| async {
         let _server = spawn(Class::Ingest, server(shutdown::signal()));
@@ -247,7 +247,16 @@ fn the_longest_idle_connections_are_closed_at_their_ceiling() {
             assert!(memory::used_for(&[Kind::Connection]) <= LIMIT / 4);
         }
         slow_call.await?;
-        for (number, is_open) in [(0, false), (1, false), (88, true), (89, true)] {
+        for (number, is_open) in [(0, true), (1, true), (60, false), (61, false)] {
+            assert_eq!(echo(&idle[number]).await, is_open, "{number}");
+        }
+        sleep(Duration::from_secs(30)).await;
+        for version in [Version::Http1, Version::Http2].repeat(2) {
+            idle.push(Client::connect(address, version).await?);
+            assert!(echo(idle.last().unwrap()).await);
+            sleep(Duration::from_secs(1)).await;
+        }
+        for (number, is_open) in [(0, true), (2, false), (3, false), (102, true), (103, true)] {
             assert_eq!(echo(&idle[number]).await, is_open, "{number}");
         }
         Ok(())
