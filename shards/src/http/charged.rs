@@ -61,13 +61,27 @@ impl ChargedBuf {
     /// A buffer for at most `limit` bytes; `expected` is what the other side says it will be.
     pub(crate) fn new(limit: usize, expected: Option<usize>, kind: Kind) -> Result<Self, Refused> {
         let first = expected.map_or(FIRST_CAPACITY, |expected| step(expected, CLAIMED_CAPACITY));
+        Self::with_capacity(limit, first, expected.unwrap_or(0), kind)
+    }
+
+    /// A buffer that has room for `bytes` at once, and for the read that finds their end.
+    pub(crate) fn sized(limit: usize, bytes: usize, kind: Kind) -> Result<Self, Refused> {
+        Self::with_capacity(limit, bytes + 1, bytes + 1, kind)
+    }
+
+    fn with_capacity(
+        limit: usize,
+        first: usize,
+        expected: usize,
+        kind: Kind,
+    ) -> Result<Self, Refused> {
         let first = first.min(limit);
         let charge = memory::try_charge(first as u64, kind).map_err(|_| Refused::OverBudget)?;
         Ok(Self {
             data: Vec::with_capacity(first),
             charge,
             limit,
-            expected: expected.unwrap_or(0),
+            expected,
         })
     }
 
@@ -119,7 +133,10 @@ impl ChargedBuf {
         reader: &mut impl std::io::Read,
         chunk: usize,
     ) -> std::io::Result<Result<usize, Refused>> {
-        let room = chunk.min(self.limit - self.data.len());
+        let mut room = chunk.min(self.limit - self.data.len());
+        if self.data.len() < self.expected {
+            room = room.min(self.expected - self.data.len());
+        }
         if room == 0 {
             // At the limit: only the end of the input may follow.
             let mut probe = [0u8; 1];

@@ -17,6 +17,8 @@ const BLOCK_ON_SHARD: usize = 128 * 1024;
 const ZSTD_WINDOW_LOG: (u32, u32) = (23, 27);
 /// The first chunk of snappy's frame format.
 const SNAPPY_FRAME_MAGIC: &[u8] = b"\xff\x06\x00\x00sNaPpY";
+/// The output of gzip is allocated at once if its trailer states at most so many times the input.
+const GZIP_PLAUSIBLE_RATIO: usize = 32;
 /// Memory a decoder may hold besides its output, charged while it runs.
 const DECODER_STATE: u64 = 256 * 1024;
 
@@ -46,14 +48,19 @@ pub async fn decompress(
     };
     let _state =
         crate::memory::try_charge(state, Kind::Ingest).map_err(|_| DecodeError::OverBudget)?;
+    let size = gzip_size(&input).filter(|size| encoding == Encoding::Gzip && *size <= limit);
+    let out = || match size {
+        Some(bytes) => ChargedBuf::sized(limit, bytes, Kind::Ingest),
+        None => ChargedBuf::new(limit, None, Kind::Ingest),
+    };
     let pumped = match encoding {
         Encoding::Identity => return Ok(input),
-        Encoding::Gzip => pump(flate2::bufread::MultiGzDecoder::new(input.reader()), limit).await,
+        Encoding::Gzip => pump(flate2::bufread::MultiGzDecoder::new(input.reader()), out()).await,
         Encoding::Deflate if is_zlib(&input) => {
-            pump(flate2::bufread::ZlibDecoder::new(input.reader()), limit).await
+            pump(flate2::bufread::ZlibDecoder::new(input.reader()), out()).await
         }
         Encoding::Deflate => {
-            pump(flate2::bufread::DeflateDecoder::new(input.reader()), limit).await
+            pump(flate2::bufread::DeflateDecoder::new(input.reader()), out()).await
         }
         Encoding::Zstd => {
             let mut decoder = zstd::stream::read::Decoder::with_buffer(input.reader())
@@ -61,13 +68,13 @@ pub async fn decompress(
             decoder
                 .window_log_max(zstd_window_log(limit))
                 .map_err(|error| corrupt(&error))?;
-            pump(decoder, limit).await
+            pump(decoder, out()).await
         }
         Encoding::Snappy if input.starts_with(SNAPPY_FRAME_MAGIC) => {
-            pump(snap::read::FrameDecoder::new(input.reader()), limit).await
+            pump(snap::read::FrameDecoder::new(input.reader()), out()).await
         }
         Encoding::Snappy => return snappy_block(input, limit).await,
-        Encoding::Lz4 => pump(lz4_flex::frame::FrameDecoder::new(input.reader()), limit).await,
+        Encoding::Lz4 => pump(lz4_flex::frame::FrameDecoder::new(input.reader()), out()).await,
     };
     match pumped {
         Ok(Ok(buffer)) => Ok(buffer.freeze()),
@@ -77,8 +84,17 @@ pub async fn decompress(
     }
 }
 
-async fn pump(mut reader: impl Read, limit: usize) -> std::io::Result<Result<ChargedBuf, Refused>> {
-    let mut out = match ChargedBuf::new(limit, None, Kind::Ingest) {
+/// The size that a gzip trailer states, if it is plausible. The client chooses it, and it is only that of the last member.
+fn gzip_size(input: &[u8]) -> Option<usize> {
+    let size = usize::try_from(u32::from_le_bytes(*input.last_chunk()?)).ok()?;
+    (size <= input.len().saturating_mul(GZIP_PLAUSIBLE_RATIO)).then_some(size)
+}
+
+async fn pump(
+    mut reader: impl Read,
+    out: Result<ChargedBuf, Refused>,
+) -> std::io::Result<Result<ChargedBuf, Refused>> {
+    let mut out = match out {
         Ok(out) => out,
         Err(refused) => return Ok(Err(refused)),
     };
