@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use prometheus::CounterVec;
 use vivace_shards::metrics::{BoundedLabel, float_counter_vec};
-use vivace_shards::time::Instant;
+use vivace_shards::time::thread_cpu_time;
 
 use crate::Scheduler;
 
@@ -23,7 +23,8 @@ thread_local! {
 
 static TENANTS: BoundedLabel = BoundedLabel::new();
 static CPU_SECONDS: LazyLock<CounterVec> = LazyLock::new(|| {
-    let help = "Time that shards have spent on queries and their jobs, including abandoned ones.";
+    let help =
+        "CPU time that shards have spent on queries and their jobs, including abandoned ones.";
     float_counter_vec("vivace_query_cpu_seconds_total", help, &["tenant"])
 });
 
@@ -52,7 +53,7 @@ impl Drop for JobTime<'_> {
 }
 
 impl Scheduler {
-    /// Runs a job on this shard with its rank. Also returns the time for which it was polled.
+    /// Runs a job on this shard with its rank. Also returns its CPU time.
     pub async fn measure_job<T>(
         &self,
         tenant: &str,
@@ -64,9 +65,9 @@ impl Scheduler {
         );
         let (mut job, mut time) = (pin!(job), JobTime(tenant, Duration::ZERO));
         let output = poll_fn(|context| {
-            let (outer, began) = (CURRENT_RANK.replace(rank), Instant::now());
+            let (outer, began) = (CURRENT_RANK.replace(rank), thread_cpu_time());
             let poll = job.as_mut().poll(context);
-            time.1 += began.elapsed();
+            time.1 += thread_cpu_time().saturating_sub(began);
             CURRENT_RANK.set(outer);
             poll
         });

@@ -12,7 +12,7 @@ use std::time::Duration;
 use prometheus::IntCounter;
 use vivace_shards::memory::{Charge, OverBudget};
 use vivace_shards::metrics::counter;
-use vivace_shards::time::Instant;
+use vivace_shards::time::thread_cpu_time;
 
 use crate::Retry;
 use crate::cpu::count_cpu_time;
@@ -85,9 +85,9 @@ impl Ticket {
     pub async fn unless_aborted<T>(&self, work: impl Future<Output = T>) -> Result<T, Aborted> {
         let mut work = pin!(work);
         let timed = poll_fn(|context| {
-            let began = Instant::now();
+            let began = thread_cpu_time();
             let poll = work.as_mut().poll(context);
-            let time = began.elapsed();
+            let time = thread_cpu_time().saturating_sub(began);
             self.0.own_time.update(|sum| sum + time);
             self.add_cpu_time(time);
             poll

@@ -81,6 +81,17 @@ pub fn unix_nanos() -> u64 {
     }
 }
 
+/// The CPU time of the calling thread, which takes a system call. In the simulator it is the simulated time.
+pub fn thread_cpu_time() -> Duration {
+    #[cfg(feature = "sim")]
+    if let Some(shard) = context::try_current().filter(|shard| !matches!(shard.clock, Clock::Real))
+    {
+        return Duration::from_nanos(shard.clock.now_nanos());
+    }
+    let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
+    time.try_into().unwrap_or_default()
+}
+
 /// Where a shard's time comes from.
 #[derive(Clone)]
 pub(crate) enum Clock {
