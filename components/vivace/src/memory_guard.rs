@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::sync::Notify;
+use vivace_config::MemoryPlan;
 use vivace_shards::time::sleep;
 use vivace_shards::{Class, Task, memory, side, spawn};
 
@@ -55,16 +56,25 @@ static WANTED: Notify = Notify::const_new();
 
 /// What the process may take.
 #[derive(Clone, Copy, Debug)]
-pub struct Limit {
-    pub bytes: u64,
+struct Limit {
+    bytes: u64,
     /// What of it the budgets have not got.
-    pub set_aside: u64,
+    set_aside: u64,
     /// It comes from `memory.limit`, not from what the machine has.
-    pub is_configured: bool,
-    pub shards: usize,
+    is_configured: bool,
+    shards: usize,
 }
 
 impl Limit {
+    fn of(plan: &MemoryPlan) -> Self {
+        Self {
+            bytes: plan.process,
+            set_aside: plan.set_aside(),
+            is_configured: plan.is_configured,
+            shards: vivace_shards::shard_count(),
+        }
+    }
+
     /// By how much the budgets shrink while `spare` bytes are resident and not charged.
     fn uncounted(&self, spare: u64) -> u64 {
         // Part of what was set aside stays free for what comes until the next look.
@@ -108,8 +118,32 @@ impl Demand {
     }
 }
 
-/// Watches for the whole process. `reserved` tells how many bytes are charged, but not taken yet.
-pub async fn watch(limit: Limit, reserved: impl Fn() -> u64) {
+/// Returns the limit that applies after a change of the container's memory, and gives the budget its new size.
+fn follow(limit: Limit, first_bytes: u64, plan: &MemoryPlan) -> Limit {
+    if plan.process == limit.bytes || plan.budget == 0 {
+        return limit;
+    }
+    let (from, to) = (limit.bytes, plan.process);
+    match to < first_bytes {
+        true => tracing::warn!(
+            from,
+            to,
+            "the memory limit was lowered; the budget follows it, but caches and live data keep their sizes until a restart"
+        ),
+        false => tracing::info!(
+            from,
+            to,
+            "the memory limit has changed; the budget follows it"
+        ),
+    }
+    memory::set_limit(plan.budget);
+    Limit::of(plan)
+}
+
+/// Watches for the whole process. `reserved` tells how many bytes are charged, but not taken yet. `replan` reads the memory limit
+/// again, from files that the kernel answers from memory.
+pub async fn watch(plan: MemoryPlan, reserved: impl Fn() -> u64, replan: impl Fn() -> MemoryPlan) {
+    let mut limit = Limit::of(&plan);
     let Ok(file) = File::open("/proc/self/statm") else {
         tracing::warn!(
             msg = "failed to open /proc/self/statm; resident memory is not monitored, only memory budgets apply"
@@ -130,6 +164,9 @@ pub async fn watch(limit: Limit, reserved: impl Fn() -> u64) {
         let spare = resident.saturating_sub(memory::used());
         memory::set_uncounted(limit.uncounted(spare));
         looks = (looks + step) % LOOKS_AT_LAST;
+        if looks == 0 && !limit.is_configured {
+            limit = follow(limit, plan.process, &replan());
+        }
         step = match resident + PLENTY < limit.bytes / 100 * COLLECT_PERCENT {
             true => LOOKS_WITHOUT_LIMIT - looks % LOOKS_WITHOUT_LIMIT,
             false => 1,

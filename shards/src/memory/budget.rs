@@ -19,7 +19,7 @@ const MAX_GRANT_BYTES: u64 = 4 << 20;
 #[derive(Debug)]
 pub(crate) struct Pool {
     /// `u64::MAX` when there is none.
-    pub(super) limit: u64,
+    pub(super) limit: AtomicU64,
     /// A power of two.
     grant: u64,
     /// Of the limit, what is in use without being charged.
@@ -50,7 +50,7 @@ impl Pool {
         let limit = if limit == 0 { u64::MAX } else { limit };
         let shards = shards.max(1) as u64;
         let pool = Arc::new(Self {
-            limit,
+            limit: limit.into(),
             grant: 1
                 << (limit / GRANTS_PART / shards)
                     .clamp(1, MAX_GRANT_BYTES)
@@ -129,10 +129,11 @@ impl Pool {
 
     /// A percentage of what is left of the limit for charges.
     pub(super) fn percent(&self, percent: u64) -> u64 {
-        if self.limit == u64::MAX {
+        let limit = self.limit.load(Relaxed);
+        if limit == u64::MAX {
             return u64::MAX;
         }
-        let limit = self.limit.saturating_sub(self.uncounted.load(Relaxed));
+        let limit = limit.saturating_sub(self.uncounted.load(Relaxed));
         limit / 100 * percent + limit % 100 * percent / 100
     }
 

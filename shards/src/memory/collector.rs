@@ -67,7 +67,9 @@ impl Collector for BudgetCollector {
             let used = pools.iter().map(|pool| pool.used_for(&kinds)).sum();
             self.used.with_label_values(&[label]).set(whole(used));
         }
-        let limits = pools.iter().map(|pool| pool.limit);
+        let limits = pools
+            .iter()
+            .map(|pool| pool.limit.load(std::sync::atomic::Ordering::Relaxed));
         self.limit
             .set(whole(limits.filter(|limit| *limit != u64::MAX).sum()));
         let mut families = self.used.collect();

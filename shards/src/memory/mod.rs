@@ -148,7 +148,12 @@ pub fn used_for(kinds: &[Kind]) -> u64 {
 
 /// Bytes that may be in use in the process; `u64::MAX` when there is no limit.
 pub fn limit() -> u64 {
-    current().pool.limit
+    current().pool.limit.load(Relaxed)
+}
+
+/// Changes the limit for all shards. Charges above a lower limit stay, and further ones are refused.
+pub fn set_limit(bytes: u64) {
+    current().pool.limit.store(bytes, Relaxed);
 }
 
 /// Returns the bytes that all work of a kind may use together.

@@ -167,7 +167,7 @@ pub async fn reserve_for_build(bytes: u64, patience: Duration) -> Reservation {
 }
 
 fn is_large(pool: &Pool, bytes: u64) -> bool {
-    bytes > pool.limit / SMALL_JOB_SHARE
+    bytes > pool.limit.load(Relaxed) / SMALL_JOB_SHARE
 }
 
 /// Marks the job that starts next.

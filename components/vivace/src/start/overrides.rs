@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use vivace_config::MemoryPlan;
 use vivace_distributor::usage::Usage;
 use vivace_overrides::Overrides;
 use vivace_querier::QuerierCaches;
@@ -12,8 +13,8 @@ use vivace_tenants::SharedLimits;
 
 use super::{RunningModule, Shard, query_frontend};
 use crate::cluster::Cluster;
-use crate::memory_guard;
 use crate::modules::{Module, State};
+use crate::{memory_guard, settings};
 
 /// Longest wait for the stored overrides at a start. Ingest must not wait for a store that is down.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -30,15 +31,14 @@ pub fn housekeeping(
     if memory.process > 0 && driver_name() != "sim" {
         tasks.push(spawn(Class::Ingest, memory_guard::give_back()));
         if shard.id == 0 {
-            let limit = memory_guard::Limit {
-                bytes: memory.process,
-                set_aside: memory.set_aside(),
-                is_configured: memory.is_configured,
-                shards: vivace_shards::shard_count(),
-            };
+            let (config, shards) = (Arc::clone(&shard.config), vivace_shards::shard_count());
+            let replan = move || MemoryPlan::new(&config, false, settings::memory(&config), shards);
             let caches = Arc::clone(caches);
             let reserved = move || caches.bytes().saturating_sub(caches.used());
-            tasks.push(spawn(Class::Ingest, memory_guard::watch(limit, reserved)));
+            tasks.push(spawn(
+                Class::Ingest,
+                memory_guard::watch(memory, reserved, replan),
+            ));
         }
     }
     if shard.id == 0 {
