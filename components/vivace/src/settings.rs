@@ -230,6 +230,7 @@ mod tests {
             machine: 2,
             quota: None,
             is_shared_pool: false,
+            is_isolated: false,
         };
         let pinned = |pin, pin_threads| {
             let mut config = Config::default();

@@ -1,11 +1,13 @@
 //! Which CPUs this process may use, and who runs where.
 
-use std::sync::OnceLock;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::{LazyLock, OnceLock};
 
+use super::topology::Topology;
 use crate::limits::{SHARDS_PER_FREE_CPU, SIDE_NICE};
 
 /// CPUs of the set the process was started with, in ascending order; never empty.
-pub(crate) fn allowed_cpus() -> &'static [usize] {
+pub fn allowed_cpus() -> &'static [usize] {
     static ALLOWED: OnceLock<Vec<usize>> = OnceLock::new();
     ALLOWED.get_or_init(|| {
         let read = cpus_of(0);
@@ -15,6 +17,13 @@ pub(crate) fn allowed_cpus() -> &'static [usize] {
         }
         read
     })
+}
+
+/// Orders a CPU set as pinned shards take it. The first call reads sysfs.
+pub(super) fn in_shard_order(cpus: &[usize]) -> Vec<usize> {
+    static TOPOLOGY: LazyLock<Topology> =
+        LazyLock::new(|| Topology::read(&crate::cgroup::system_file));
+    TOPOLOGY.order(cpus)
 }
 
 /// What shards leave to the threads beside them.
@@ -29,7 +38,7 @@ struct Beside {
 }
 
 impl Beside {
-    /// Pinned shards take the first allowed CPUs.
+    /// `allowed` is in the order in which pinned shards take it.
     fn new(allowed: &[usize], shards: usize, pinned: bool) -> Self {
         let free = allowed.get(shards..).unwrap_or_default();
         let crowded = free.len() < shards.div_ceil(SHARDS_PER_FREE_CPU);
@@ -61,7 +70,14 @@ pub(crate) fn served_shards() -> usize {
 /// Moves the calling thread off the CPUs that shards are bound to, if there are others. A thread inherits the
 /// binding of the one that made it, so side threads have to undo a shard's.
 pub(crate) fn leave_shard_cpus() {
-    bind(&beside_cpus());
+    // Only a counter: any order of its values spreads the threads.
+    static NEXT: AtomicUsize = AtomicUsize::new(0);
+    let cpus = beside_cpus();
+    if super::Cpus::of_process().is_isolated && !cpus.is_empty() {
+        // The kernel would leave every thread on the CPU of the thread that made it.
+        bind(&[cpus[NEXT.fetch_add(1, Relaxed) % cpus.len()]]);
+    }
+    bind(&cpus);
 }
 
 /// Returns the CPUs of the main thread. It is never bound, so it follows the container's CPU set.
@@ -73,8 +89,10 @@ pub(super) fn current_cpus() -> Vec<usize> {
 pub(crate) fn beside_cpus() -> Vec<usize> {
     let cpus = current_cpus();
     match BESIDE.get() {
-        Some(beside) => Beside::new(&cpus, beside.shards, beside.pinned).cpus,
-        None => cpus,
+        Some(beside) if beside.pinned => {
+            Beside::new(&in_shard_order(&cpus), beside.shards, true).cpus
+        }
+        _ => cpus,
     }
 }
 

@@ -13,7 +13,7 @@ use crate::limits::{MAX_SHARDS, SHARD_BYTES};
 /// When shards are bound to CPUs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Pin {
-    /// Where the process has as many CPUs as shards, and the machine more.
+    /// Where the process has as many CPUs as shards, and the machine more; and on isolated CPUs.
     #[default]
     Auto,
     /// Wherever there are enough CPUs.
@@ -27,12 +27,14 @@ pub enum Pin {
 pub struct Cpus {
     /// Those it may run on.
     pub allowed: usize,
-    /// Those of the machine.
+    /// Those of the machine, without the isolated ones that it may not use.
     pub machine: usize,
     /// How much of them it may use.
     pub quota: Option<Quota>,
     /// The allowed ones are what Kubernetes has left to all pods without exclusive CPUs.
     pub is_shared_pool: bool,
+    /// All allowed ones are in `isolcpus`: the kernel moves no thread from one to another.
+    pub is_isolated: bool,
 }
 
 impl Cpus {
@@ -41,20 +43,26 @@ impl Cpus {
         static CPUS: OnceLock<Cpus> = OnceLock::new();
         *CPUS.get_or_init(|| {
             let is_pod = std::env::var_os("KUBERNETES_SERVICE_HOST").is_some();
-            Self::read(&cgroup::system_file, affinity::allowed_cpus().len(), is_pod)
+            Self::read(&cgroup::system_file, affinity::allowed_cpus(), is_pod)
         })
     }
 
     /// The same out of any files. `is_pod`: the process runs in Kubernetes.
-    pub fn read(file: cgroup::Files<'_>, allowed: usize, is_pod: bool) -> Self {
-        let online = file("/sys/devices/system/cpu/online".as_ref());
-        let online = online.and_then(|text| cpus_of_list(&text));
+    pub fn read(file: cgroup::Files<'_>, allowed: &[usize], is_pod: bool) -> Self {
+        let list = |path: &str| cpus_of_list(&file(path.as_ref())?);
+        let isolated = list("/sys/devices/system/cpu/isolated").unwrap_or_default();
+        let machine = list("/sys/devices/system/cpu/online").map(|online| {
+            let counts = |cpu: &&usize| allowed.contains(cpu) || !isolated.contains(cpu);
+            online.iter().filter(counts).count()
+        });
         Self {
-            allowed,
-            machine: online.map_or(allowed, |cpus| cpus.len()),
+            allowed: allowed.len(),
+            machine: machine.unwrap_or(allowed.len()),
             quota: Limits::read(file).cpu,
             // A container with exclusive CPUs has exactly as many as it requests.
-            is_shared_pool: is_pod && cgroup::requests(file, allowed) == Some(false),
+            is_shared_pool: is_pod && cgroup::requests(file, allowed.len()) == Some(false),
+            // A set that also has other CPUs may include these by accident, and they may be another program's.
+            is_isolated: allowed.iter().all(|cpu| isolated.contains(cpu)),
         }
     }
 
@@ -78,6 +86,7 @@ impl Cpus {
             Pin::Never => (false, "runtime.pin is never"),
             _ if count > self.allowed => (false, "there are more shards than CPUs"),
             Pin::Always => (true, "runtime.pin is always"),
+            Pin::Auto if self.is_isolated => (true, "the CPUs are isolated"),
             Pin::Auto if self.allowed >= self.machine => {
                 (false, "the process has no dedicated CPU set")
             }
@@ -136,11 +145,12 @@ impl fmt::Display for Plan {
 }
 
 /// The CPUs of a list like `0-3,8`.
-pub fn cpus_of_list(list: &str) -> Option<Vec<u16>> {
+pub fn cpus_of_list(list: &str) -> Option<Vec<usize>> {
     let mut cpus = Vec::new();
     for part in list.trim().split(',') {
         let (first, last) = part.split_once('-').unwrap_or((part, part));
         let (first, last): (u16, u16) = (first.parse().ok()?, last.parse().ok()?);
+        let (first, last) = (usize::from(first), usize::from(last));
         if first > last || cpus.last().is_some_and(|before| *before >= first) {
             return None;
         }
@@ -166,6 +176,7 @@ mod tests {
             machine,
             quota,
             is_shared_pool: false,
+            is_isolated: false,
         };
         let plan = cpus.plan(shards, pin, 0);
         (plan.shards, plan.pinned)
@@ -212,9 +223,26 @@ mod tests {
             machine: 64,
             quota: None,
             is_shared_pool: true,
+            is_isolated: false,
         };
         assert!(!cpus.plan(0, Pin::Auto, 0).pinned);
         assert!(cpus.plan(0, Pin::Always, 0).pinned);
+    }
+
+    #[test]
+    fn pinned_on_isolated_cpus_which_do_not_count_for_other_processes() {
+        let file = |path: &std::path::Path| match path.file_name()?.to_str()? {
+            "online" => Some("0-15\n".to_owned()),
+            "isolated" => Some("12-15\n".to_owned()),
+            _ => None,
+        };
+        let is_pinned = |allowed: std::ops::Range<usize>, shards| {
+            let cpus = Cpus::read(&file, &Vec::from_iter(allowed), false);
+            cpus.plan(shards, Pin::Auto, 0).pinned
+        };
+        assert!(is_pinned(12..16, 2) && is_pinned(12..16, 0));
+        assert!(!is_pinned(0..12, 0) && !is_pinned(0..16, 0));
+        assert!(is_pinned(4..8, 0) && !is_pinned(4..8, 2));
     }
 
     #[test]
@@ -224,6 +252,7 @@ mod tests {
             machine: 64,
             quota: Some(Quota(2500)),
             is_shared_pool: false,
+            is_isolated: false,
         };
         let text = cpus.plan(0, Pin::Auto, 0).to_string();
         assert_eq!(

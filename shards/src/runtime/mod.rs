@@ -9,10 +9,13 @@ mod open_files;
 mod root;
 mod run;
 mod thread;
+mod topology;
 mod watchdog;
 
+pub use affinity::allowed_cpus;
 pub use config::{Config, DiskChoice, DriverChoice};
 pub use cpus::{Cpus, Pin, Plan, cpus_of_list};
+pub use driver::probe_io_uring;
 pub(crate) use open_files::open_files_limit;
 pub use open_files::raise_open_files_limit;
 #[cfg(feature = "sim")]

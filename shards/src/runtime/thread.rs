@@ -33,6 +33,7 @@ where
     }
     let pin = config.pin && count <= cpus.len();
     affinity::share(count, pin);
+    let pinned_to = pin.then(|| affinity::in_shard_order(cpus));
 
     let mut inboxes = Vec::with_capacity(count);
     let mut bells = Vec::with_capacity(count);
@@ -49,7 +50,7 @@ where
         let start = Start {
             id,
             count,
-            cpu: pin.then(|| cpus[id]),
+            cpu: pinned_to.as_ref().map(|cpus| cpus[id]),
             config: config.clone(),
             run: Arc::clone(&run),
             pool: Arc::clone(&pool),

@@ -82,6 +82,12 @@ pub fn pinning(cpus: Cpus, plan: &Plan) -> Finding {
         )
         .fix("set runtime.pin to auto, or give the server exclusive CPUs")
         .fixes(DEDICATED),
+        (false, _) if cpus.is_isolated => Finding::new(
+            CHECK,
+            Severity::Warning,
+            "the CPUs are isolated, so the kernel may leave all unpinned shards on one",
+        )
+        .fix("set runtime.pin to auto, and shards to at most the number of CPUs"),
         (false, _) => {
             let plan = plan.to_string();
             let why = plan.rsplit("; ").next().unwrap_or_default();
@@ -92,7 +98,7 @@ pub fn pinning(cpus: Cpus, plan: &Plan) -> Finding {
     }
 }
 
-pub fn numa(host: &Host, allowed: &[u16]) -> Option<Finding> {
+pub fn numa(host: &Host, allowed: &[usize]) -> Option<Finding> {
     const CHECK: &str = "numa";
     let list = |path: &str| cpus_of_list(&host.text(&format!("/sys/devices/system/node/{path}"))?);
     let online = list("online")?;
@@ -104,7 +110,7 @@ pub fn numa(host: &Host, allowed: &[u16]) -> Option<Finding> {
         .collect();
     let memory = host.status("Mems_allowed_list");
     let memory = memory.as_deref().and_then(cpus_of_list);
-    let is_near = |node: &u16| memory.as_ref().is_none_or(|memory| memory.contains(node));
+    let is_near = |node: &usize| memory.as_ref().is_none_or(|memory| memory.contains(node));
     let message = format!(
         "the allowed CPUs are on {} of {} nodes",
         used.len(),

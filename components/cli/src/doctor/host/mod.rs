@@ -10,7 +10,7 @@ mod uring;
 use std::path::Path;
 
 use vivace_config::Config;
-use vivace_shards::runtime::{Cpus, Plan, cpus_of_list};
+use vivace_shards::runtime::{Cpus, Plan};
 
 pub(crate) use self::clock::SYNCHRONIZE;
 use crate::doctor::finding::{Finding, Severity};
@@ -23,7 +23,9 @@ pub struct Host {
     pub files: HostFiles,
     /// It is a container in Kubernetes.
     pub is_pod: bool,
-    /// Whether a ring could be set up; if not, the error number.
+    /// The CPUs that the process may run on.
+    pub allowed_cpus: Vec<usize>,
+    /// Whether shards can use io_uring; if not, the error number.
     pub io_uring: Result<(), i32>,
     /// Whether the kernel has its clock for synchronized. None: it could not be asked.
     pub is_synchronized: Option<bool>,
@@ -32,12 +34,11 @@ pub struct Host {
 impl Host {
     /// `shards`: how the server uses its CPUs.
     pub fn judge(&self, config: &Config, shards: fn(&Config, Cpus) -> Plan) -> Vec<Finding> {
-        let allowed = self.status("Cpus_allowed_list");
-        let Some(allowed) = allowed.as_deref().and_then(cpus_of_list) else {
+        if self.text("/proc/self/status").is_none() {
             let message = "/proc/self/status cannot be read, so the host was not checked";
             return vec![Finding::new("host", Severity::Warning, message).fix("mount /proc")];
-        };
-        let cpus = Cpus::read(&*self.files, allowed.len(), self.is_pod);
+        }
+        let cpus = Cpus::read(&*self.files, &self.allowed_cpus, self.is_pod);
         let plan = shards(config, cpus);
         let mut findings = vec![uring::judge(self, config)];
         findings.extend(limits::memlock(self, config, plan.shards));
@@ -48,7 +49,7 @@ impl Host {
             cpus::quota(self, cpus),
             cpus::pinning(cpus, &plan),
         ]);
-        findings.extend(cpus::numa(self, &allowed));
+        findings.extend(cpus::numa(self, &self.allowed_cpus));
         findings.extend(udp::judge(self, config));
         findings.extend(clock::judge(self));
         findings.extend(self.user());

@@ -1,7 +1,7 @@
 //! The system calls that tell what files do not.
 
-use io_uring::{IoUring, Probe, opcode};
 use vivace_shards::cgroup::system_file;
+use vivace_shards::runtime::{allowed_cpus, probe_io_uring};
 
 use super::Host;
 
@@ -11,7 +11,8 @@ impl Host {
         let mut host = Self {
             files: Box::new(system_file),
             is_pod: std::env::var_os("KUBERNETES_SERVICE_HOST").is_some(),
-            io_uring: try_ring().map_err(|error| error.raw_os_error().unwrap_or(libc::EINVAL)),
+            allowed_cpus: allowed_cpus().to_vec(),
+            io_uring: probe_io_uring(),
             is_synchronized: None,
         };
         // systemd's usual filter kills a process that asks.
@@ -19,18 +20,6 @@ impl Host {
             host.is_synchronized = is_synchronized();
         }
         host
-    }
-}
-
-/// Makes all three system calls: a seccomp profile may allow only some.
-fn try_ring() -> std::io::Result<()> {
-    let ring = IoUring::new(256)?;
-    let mut probe = Probe::new();
-    ring.submitter().register_probe(&mut probe)?;
-    ring.submit()?;
-    match probe.is_supported(opcode::Read::CODE) {
-        true => Ok(()),
-        false => Err(std::io::Error::from_raw_os_error(libc::EINVAL)),
     }
 }
 

@@ -58,6 +58,7 @@ mod tests {
         let host = Host {
             files: Box::new(|path| path.ends_with("rmem_max").then(|| "212992\n".to_owned())),
             is_pod: false,
+            allowed_cpus: vec![0],
             io_uring: Ok(()),
             is_synchronized: None,
         };

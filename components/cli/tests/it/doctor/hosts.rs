@@ -31,7 +31,13 @@ fn judged(input: &str) -> Result<Vec<Finding>> {
     let probes = words("probes");
     let value = |name: &str| probes.iter().find_map(|word| word.strip_prefix(name));
     let files = sections.clone();
+    let allowed = input
+        .lines()
+        .find_map(|line| line.strip_prefix("Cpus_allowed_list:"));
     let host = Host {
+        allowed_cpus: allowed
+            .and_then(vivace_shards::runtime::cpus_of_list)
+            .unwrap_or(vec![0]),
         is_pod: probes.contains(&"pod"),
         io_uring: value("io_uring_errno=").map_or(Ok(()), |number| Err(number.parse().unwrap())),
         is_synchronized: value("synchronized=").map(|word| word == "true"),
