@@ -2,6 +2,7 @@
 
 mod chunks;
 mod cpu;
+pub mod memory_guard;
 mod placement;
 mod policy;
 mod retry;

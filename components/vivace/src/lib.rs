@@ -11,7 +11,6 @@ mod gateway_command;
 mod grpc_over_http;
 mod listeners;
 mod logging;
-mod memory_guard;
 mod metrics;
 mod modules;
 mod offline;

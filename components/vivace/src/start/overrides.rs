@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use vivace_admission::memory_guard;
 use vivace_config::MemoryPlan;
 use vivace_distributor::usage::Usage;
 use vivace_overrides::Overrides;
@@ -14,7 +15,7 @@ use vivace_tenants::SharedLimits;
 use super::{RunningModule, Shard, query_frontend};
 use crate::cluster::Cluster;
 use crate::modules::{Module, State};
-use crate::{memory_guard, settings};
+use crate::settings;
 
 /// Longest wait for the stored overrides at a start. Ingest must not wait for a store that is down.
 const PATIENCE: Duration = Duration::from_secs(5);
