@@ -50,6 +50,11 @@ pub trait BlockSource {
         Vec::new()
     }
 
+    /// The metas of these compacted blocks. None: some are no longer listed.
+    fn compacted(&self, _tenant: &str, _blocks: &[Uuid]) -> Option<Vec<Arc<BlockMeta>>> {
+        None
+    }
+
     /// Whether a block one of whose objects is not there has been deleted as a whole. If so, the lists know it when this answers, and
     /// have what took its place.
     fn is_gone<'a>(&'a self, meta: &'a BlockMeta) -> LocalBoxFuture<'a, bool>;

@@ -99,6 +99,15 @@ impl BlockSource for ListedBlocks {
         self.blocklist.unreadable(tenant)
     }
 
+    fn compacted(&self, tenant: &str, blocks: &[Uuid]) -> Option<Vec<Arc<BlockMeta>>> {
+        let listed = self.blocklist.snapshot(tenant);
+        let find = |id: &Uuid| {
+            let mut newest_first = listed.compacted.iter().map(|block| &block.meta);
+            newest_first.find(|meta| meta.block_id == *id).cloned()
+        };
+        blocks.iter().map(find).collect()
+    }
+
     fn is_gone<'a>(&'a self, meta: &'a BlockMeta) -> LocalBoxFuture<'a, bool> {
         async move {
             if !self.is_listed(meta) {

@@ -10,7 +10,8 @@
 //!
 //! *Why none is missed.* Take a copy and the span that it repeats. When the copy is looked at, the other one has been looked at: its offset is
 //! lower, or its row. Then either its hash is remembered, or it was forgotten, which happens only to what is in listed blocks. These blocks are
-//! asked ([`Stored`]), but for those that are made of offsets from [`SeenSpans::known_from`] on: what they have is remembered. Only blocks whose times
+//! asked ([`Stored`]), but for those that are made of offsets from [`SeenSpans::known_from`] on: what they have is remembered. A new merged
+//! block is asked as far as its inputs would be. Only blocks whose times
 //! cover a span can have it. Those that ended lately are remembered, so for spans that arrive in time no block is looked at.
 //!
 //! *Why nothing is lost.* A span is left out if another one with its hash is there, which is durable: it is in the log with a lower offset, and

@@ -7,12 +7,16 @@ use futures_util::future::LocalBoxFuture;
 use vivace_block::BlockMeta;
 use vivace_model::SpanBatch;
 use vivace_shards::BoxError;
+use vivace_shards::time::unix_nanos;
 
 use super::{BatchOrigin, Stored};
 use crate::{Error, Querier};
 
 /// Lists of blocks that are begun with at most, while blocks of them are being deleted.
 const LISTS_MAX: usize = 4;
+
+/// A merged block that ended less than this ago is judged by its inputs.
+const RECENT_MERGE_SECONDS: i64 = 600;
 
 /// The spans that blocks have.
 #[derive(Clone)]
@@ -34,13 +38,42 @@ impl StoredSpans {
             let after = blocks.iter();
             let after = after.filter(|meta| meta.end_time.timestamp() >= first_end);
             let asked = after.filter(|meta| !self.is_known(place, meta));
-            asked.cloned().collect::<Vec<_>>()
+            Vec::from_iter(asked.filter_map(|meta| self.unknown_part(place, meta)))
         };
         let (live, marked) = (asked(&listed.live), asked(&listed.marked));
         let tenant: Arc<str> = place.tenant.into();
         self.querier
             .stored_rows(&tenant, live, marked, batches)
             .await
+    }
+
+    /// A merged block has no origin, and would be asked for every trace that its newest input shares with the next section. So it gets
+    /// the end of its newest input that is not known. None: all are known.
+    fn unknown_part(
+        &self,
+        place: BatchOrigin<'_>,
+        meta: &Arc<BlockMeta>,
+    ) -> Option<Arc<BlockMeta>> {
+        // Older blocks are seldom asked, and their inputs are far down the list, or deleted.
+        let is_recent = meta.end_time.timestamp() + RECENT_MERGE_SECONDS
+            > (unix_nanos() / 1_000_000_000).cast_signed();
+        let inputs = (meta.replaces.as_ref().filter(|_| is_recent))
+            .and_then(|replaces| {
+                self.querier
+                    .blocks()
+                    .compacted(place.tenant, &replaces.blocks)
+            })
+            .filter(|inputs| {
+                !inputs.is_empty() && inputs.iter().all(|input| input.origin.is_some())
+            });
+        let Some(inputs) = inputs else {
+            return Some(Arc::clone(meta));
+        };
+        let unknown = inputs.iter().filter(|input| !self.is_known(place, input));
+        Some(Arc::new(BlockMeta {
+            end_time: unknown.map(|input| input.end_time).max()?,
+            ..BlockMeta::clone(meta)
+        }))
     }
 
     /// Whether a block can't have a span of the partition that the live store does not remember.

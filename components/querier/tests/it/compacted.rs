@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use uuid::Uuid;
-use vivace_block::BlockMeta;
+use vivace_block::{BlockMeta, Origin, Replaces};
 use vivace_model::{SpanBatchBuilder, SpanId, SpanRow, StringId, TraceId};
 use vivace_protocol::internal::{BlockLookup, Caller, Gap, Gaps};
+use vivace_querier::dedup::{BatchOrigin, Stored as _, StoredSpans};
 use vivace_querier::{Querier, QuerierCaches};
 use vivace_testkit::span_row;
 
@@ -146,6 +148,67 @@ fn one_retry_is_found_among_many_late_traces() {
                 .stored_rows(&tenant, blocks, Vec::new(), &batches)
                 .await?;
             assert_eq!((found[0].len(), found[1].len()), (0, rows.len()));
+        }
+        Ok(())
+    });
+}
+
+/// The older input has the retried spans, if it does not end before them.
+#[test]
+fn a_merged_block_is_asked_for_copies_only_where_its_inputs_would_be() {
+    simulate(|| async {
+        const LOG: u64 = 7;
+        let (year, none) = (Duration::from_secs(365 * 86_400), Duration::ZERO);
+        for (known_from, partition, ends_earlier, listed_inputs, is_asked) in [
+            (10, 0, none, 2, false),
+            (11, 0, none, 2, true),
+            (11, 1, none, 2, false),
+            (11, 0, year, 2, false),
+            (21, 0, year, 2, true),
+            (10, 0, none, 1, true),
+        ] {
+            let mut bucket = Bucket::read()?;
+            let block = BlockMeta::clone(&bucket.live[0]);
+            let batches = [(0, bucket.batches(&bucket.live[0]).await?.remove(0))];
+            let (older_end, newer_end) = (block.end_time - ends_earlier, block.end_time + 9 * year);
+            let inputs = [(10, older_end), (20, newer_end)].map(|(first_offset, end_time)| {
+                let origin = Origin {
+                    log: LOG,
+                    partition,
+                    first_offset,
+                };
+                Arc::new(BlockMeta {
+                    block_id: Uuid::from_u128(first_offset.into()),
+                    origin: Some(origin),
+                    end_time,
+                    ..block.clone()
+                })
+            });
+            let replaces = Replaces {
+                blocks: Vec::from_iter(inputs.iter().map(|input| input.block_id)),
+                kept: false,
+            };
+            bucket.live = vec![Arc::new(BlockMeta {
+                replaces: Some(Arc::new(replaces)),
+                end_time: newer_end,
+                ..block
+            })];
+            (bucket.marked, bucket.replaced) = (Vec::new(), inputs[..listed_inputs].to_vec());
+            let stored = StoredSpans {
+                querier: Querier::new(Rc::new(bucket), QuerierCaches::new(64 << 20)),
+                log_id: Some(LOG),
+            };
+            let place = BatchOrigin {
+                tenant: TENANT,
+                partition: 0,
+                known_from,
+            };
+            let found = stored.find(place, &batches).await?.concat().len();
+            let expected = batches[0].1.view().span_count() * usize::from(is_asked);
+            assert_eq!(
+                found, expected,
+                "{known_from} {partition} {ends_earlier:?} {listed_inputs}"
+            );
         }
         Ok(())
     });

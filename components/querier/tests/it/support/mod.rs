@@ -29,6 +29,8 @@ pub struct Bucket {
     objects: BTreeMap<String, Bytes>,
     pub live: Vec<Arc<BlockMeta>>,
     pub marked: Vec<Arc<BlockMeta>>,
+    /// Compacted blocks whose successor is listed.
+    pub replaced: Vec<Arc<BlockMeta>>,
     pub refuses: bool,
 }
 
@@ -41,6 +43,7 @@ impl Bucket {
             objects: BTreeMap::new(),
             live: Vec::new(),
             marked: Vec::new(),
+            replaced: Vec::new(),
             refuses: false,
         };
         for block in std::fs::read_dir(folder)? {
@@ -72,6 +75,7 @@ impl Bucket {
             objects: [(format!("{TENANT}/{}/data.parquet", meta.block_id), data)].into(),
             live: vec![Arc::clone(meta)],
             marked: Vec::new(),
+            replaced: Vec::new(),
             refuses: false,
         }
     }
@@ -131,6 +135,11 @@ impl BlockSource for Bucket {
             marked: self.marked.clone().into(),
             ..Countable::default()
         })
+    }
+
+    fn compacted(&self, _: &str, blocks: &[Uuid]) -> Option<Vec<Arc<BlockMeta>>> {
+        let find = |id: &Uuid| self.replaced.iter().find(|meta| meta.block_id == *id);
+        blocks.iter().map(|id| find(id).cloned()).collect()
     }
 
     fn is_gone<'a>(&'a self, _: &'a BlockMeta) -> LocalBoxFuture<'a, bool> {
