@@ -62,7 +62,7 @@ pub const STREAM_BYTES: usize = 4096;
 /// Spans near which a row group of copied rows ends. A search with a limit, and the next merge, read a row group's dictionaries whole.
 pub const ROW_GROUP_SPANS: u64 = 256 << 10;
 
-/// The same in short-lived blocks. A merge of 32 then holds no more dictionaries than one of 32 first blocks.
+/// The same in short-lived blocks, of which a merge holds up to 32. A row group has at least one window of rows, which can be more.
 pub const SHORT_LIVED_ROW_GROUP_SPANS: u64 = 48 << 10;
 
 /// What a row group of copied rows takes in memory, after which it ends: its pages as compressed, and texts of dictionaries.
