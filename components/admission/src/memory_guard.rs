@@ -118,32 +118,49 @@ impl Demand {
     }
 }
 
-/// Returns the limit that applies after a change of the container's memory, and gives the budget its new size.
-fn follow(limit: Limit, first_bytes: u64, plan: &MemoryPlan) -> Limit {
-    if plan.process == limit.bytes || plan.budget == 0 {
-        return limit;
+/// Gives the budget its new size when the container's memory limit changes.
+struct LimitChanges {
+    at_start: MemoryPlan,
+    /// The process's bytes at the last look.
+    seen: u64,
+}
+
+impl LimitChanges {
+    /// Returns the limit that applies now. A higher one must be seen twice, since a cgroup file that cannot be read looks like one.
+    fn follow(&mut self, limit: Limit, plan: &MemoryPlan) -> Limit {
+        let (from, to) = (limit.bytes, plan.process);
+        let is_confirmed = std::mem::replace(&mut self.seen, to) == to || to < from;
+        if to == from || plan.budget == 0 || !is_confirmed {
+            return limit;
+        }
+        if to < self.at_start.process {
+            tracing::warn!(
+                from,
+                to,
+                "the memory limit was lowered; the budget follows it, but caches and live data keep their sizes until a restart"
+            );
+        } else {
+            tracing::info!(
+                from,
+                to,
+                "the memory limit has changed; the budget follows it"
+            );
+        }
+        // The block cache stays charged in full, and must not leave ingest without memory.
+        let least = (4 * self.at_start.block_cache).min(self.at_start.budget);
+        memory::set_limit(plan.budget.max(least));
+        Limit::of(plan)
     }
-    let (from, to) = (limit.bytes, plan.process);
-    match to < first_bytes {
-        true => tracing::warn!(
-            from,
-            to,
-            "the memory limit was lowered; the budget follows it, but caches and live data keep their sizes until a restart"
-        ),
-        false => tracing::info!(
-            from,
-            to,
-            "the memory limit has changed; the budget follows it"
-        ),
-    }
-    memory::set_limit(plan.budget);
-    Limit::of(plan)
 }
 
 /// Watches for the whole process. `reserved` tells how many bytes are charged, but not taken yet. `replan` reads the memory limit
 /// again, from files that the kernel answers from memory.
 pub async fn watch(plan: MemoryPlan, reserved: impl Fn() -> u64, replan: impl Fn() -> MemoryPlan) {
     let mut limit = Limit::of(&plan);
+    let mut changes = LimitChanges {
+        at_start: plan,
+        seen: plan.process,
+    };
     let Ok(file) = File::open("/proc/self/statm") else {
         tracing::warn!(
             msg = "failed to open /proc/self/statm; resident memory is not monitored, only memory budgets apply"
@@ -165,7 +182,7 @@ pub async fn watch(plan: MemoryPlan, reserved: impl Fn() -> u64, replan: impl Fn
         memory::set_uncounted(limit.uncounted(spare));
         looks = (looks + step) % LOOKS_AT_LAST;
         if looks == 0 && !limit.is_configured {
-            limit = follow(limit, plan.process, &replan());
+            limit = changes.follow(limit, &replan());
         }
         step = match resident + PLENTY < limit.bytes / 100 * COLLECT_PERCENT {
             true => LOOKS_WITHOUT_LIMIT - looks % LOOKS_WITHOUT_LIMIT,
@@ -245,6 +262,8 @@ fn resident(file: &File) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
+    use vivace_shards::sim::{Ended, Sim};
+
     use super::*;
 
     #[test]
@@ -291,6 +310,28 @@ mod tests {
         let after = [0, 3, 10, 60].map(|seconds| surplus_mib(seconds, 200));
         assert_eq!(after, [3, 37, 96, 190]);
         assert_eq!(surplus_mib(0, 201), 191);
+    }
+
+    #[test]
+    fn the_budget_follows_a_lower_limit_at_once_and_a_higher_one_when_it_is_seen_again() {
+        let plan =
+            |mib: u64| MemoryPlan::new(&vivace_config::Config::default(), false, mib << 20, 2);
+        let ended = Sim::new(1)
+            .memory_limit(plan(4096).budget)
+            .run(move || async move {
+                let mut limit = Limit::of(&plan(4096));
+                let mut changes = LimitChanges {
+                    at_start: plan(4096),
+                    seen: limit.bytes,
+                };
+                let budgets = [4096, 2048, 65_536, 2048, 0, 8192, 8192, 256].map(|mib| {
+                    limit = changes.follow(limit, &plan(mib));
+                    memory::limit() >> 20
+                });
+                assert_eq!(budgets, [3584, 1792, 1792, 1792, 1792, 1792, 7168, 896]);
+                Ok(())
+            });
+        assert_eq!(ended.unwrap(), Ended::Finished);
     }
 
     #[test]
