@@ -121,6 +121,13 @@ impl IngestLog {
         let mut behind = barrier.uncommitted(&commits).into_iter();
         if let Some(partition) = behind.find(|at| !is_deleted(*at) || is_served(*at)) {
             let end = barrier.end(partition);
+            // A truncation down to the commit starts no new generation, and an idle partition would never reach the barrier again.
+            if let Self::Kafka(kafka, _) = self
+                && let Ok(ends) = kafka.ends(&[partition]).await
+                && ends.get(&partition).is_some_and(|now| *now < end)
+            {
+                return Ok(false);
+            }
             let why = format!("partition {partition} is not committed up to offset {end}");
             return Err(Cause::BlockBuilder.because(why));
         }
