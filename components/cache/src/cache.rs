@@ -50,6 +50,8 @@ impl Cache {
         let sealed = key.seal(value);
         let written = match self.ask(role, key, Request::Set(&sealed)).await {
             Ok(_) => Write::Stored,
+            // Memcached's own limit on the size of an item.
+            Err(Failure::Refused(why)) if why.contains("too large") => Write::TooLarge,
             Err(_) => Write::Failed,
         };
         self.metrics.written(role, written, bytes);

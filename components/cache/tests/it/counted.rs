@@ -39,15 +39,17 @@ async fn each_outcome_is_counted() -> Result {
         return Ok(());
     };
     let mut settings = memcached(&server.address.to_string());
-    settings.max_item_size = 100;
+    settings.max_item_size = 3 << 20;
     settings.circuit_breaker_consecutive_failures = 2;
     settings.circuit_breaker_timeout = secs(3600);
     let caches = start(&one(settings))?;
     caches.get(ROLE, "key").await;
     caches.put(ROLE, "key", Bytes::from_static(b"value"));
-    caches.put(ROLE, "large", Bytes::from(vec![0; 101]));
+    // Above memcached's own limit of 1 MiB, and above the configured one.
+    caches.put(ROLE, "large", Bytes::from(vec![0; 2 << 20]));
+    caches.put(ROLE, "larger", Bytes::from(vec![0; 4 << 20]));
     eventually_async("written", async || {
-        counts("vivace_cache_writes_total").len() == 2
+        counts("vivace_cache_writes_total").values().sum::<u64>() == 3
     })
     .await?;
     for _ in 0..3 {
@@ -66,7 +68,7 @@ async fn each_outcome_is_counted() -> Result {
         ("miss", 1),
         ("skipped", 4),
     ];
-    let written = [("stored", 1), ("too_large", 1)];
+    let written = [("stored", 1), ("too_large", 2)];
     let named = |counts: &[(&str, u64)]| {
         let counts = counts
             .iter()
