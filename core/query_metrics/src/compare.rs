@@ -96,6 +96,15 @@ impl Comparison {
             .sum();
     }
 
+    /// Returns how many spans of each side have an attribute.
+    pub(crate) fn totals(&self, name: &str) -> [f64; 2] {
+        let counts = self
+            .index
+            .get(name)
+            .map(|at| &self.attributes[*at as usize]);
+        counts.map_or([0.0; 2], |counts| counts.totals.each_ref().map(sum))
+    }
+
     /// The number of an attribute, None if there are too many.
     pub(crate) fn attribute(&mut self, name: &Arc<str>) -> Option<u32> {
         if let Some(&number) = self.index.get(name) {

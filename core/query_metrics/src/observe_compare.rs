@@ -88,6 +88,21 @@ impl MetricsLeaf {
     }
 }
 
+impl Partials {
+    /// Returns whether the two parts of a divided `compare`, merged into these, have counted as many spans on each side.
+    pub fn compared_parts_agree(&self) -> bool {
+        /// Extrapolated counts are sums of fractions, which the parts add in different orders.
+        const RELATIVE_TOLERANCE: f64 = 1e-12;
+        self.leaves.iter().all(|leaf| {
+            // Every span has both.
+            let [of_spans, of_traces] = [Intrinsic::Name, Intrinsic::TraceRootName]
+                .map(|one| leaf.comparison.totals(&field_name(&Field::Intrinsic(one))));
+            let mut sides = of_spans.into_iter().zip(of_traces);
+            sides.all(|(one, other)| (one - other).abs() <= one * RELATIVE_TOLERANCE)
+        })
+    }
+}
+
 impl MetricsPlan {
     /// Removes from a job's result what belongs to the other part of a divided `compare`. Release 0.5 ignores the hint, and counts all
     /// fields in both parts.

@@ -91,15 +91,6 @@ pub fn failed(error: Error) -> TraceSourceError {
 }
 
 impl Planner {
-    /// Returns the planner of another query on the same view.
-    fn for_job(&self, job: Arc<QueryJob>) -> Result<Rc<Self>, TraceSourceError> {
-        Ok(Rc::new(Self {
-            plan: self.inner.plan(&job)?,
-            job,
-            ..self.clone()
-        }))
-    }
-
     /// The units of a view, newest first.
     pub async fn units(
         &self,
@@ -227,12 +218,12 @@ impl Planner {
     }
 
     /// Plans a query for which each span counts on its own.
-    pub async fn by_spans(self: &Rc<Self>, later: LaterStages) -> Result<(), TraceSourceError> {
+    pub async fn by_spans(self: &Rc<Self>) -> Result<(), TraceSourceError> {
         QueryStats::current().add_strategy("spans");
         let (asked, excluded) = (self.leaving(Overlap::default()), Rc::default());
         let units = self.units(&asked.job, &self.view.stored).await?.into_iter();
         let jobs = units.map(|unit| self.unit_job(&asked, unit, &excluded));
-        self.stages.run(jobs.collect(), later).await;
+        self.stages.run(jobs.collect(), LaterStages::None).await;
         Ok(())
     }
 }
@@ -336,7 +327,7 @@ impl Inner {
             (Some(one), _) | (_, Some(one)) => one.traces.clone(),
             (None, None) => HiddenSet::default(),
         };
-        let mut planner = Rc::new(Planner {
+        let planner = Rc::new(Planner {
             inner: Rc::clone(&self),
             view: query_view,
             plan: self.plan(&job)?,
@@ -350,10 +341,10 @@ impl Inner {
         let size = planner.view.size(&planner.view.stored);
         if planner.plan.needs_whole_traces()
             && size.may_have_split_traces()
-            && let Some([of_spans, of_traces]) = self.divide_comparison(&planner.job)
+            && let Some(parts) = self.divide_comparison(&planner.job)
+            && planner.compare_in_parts(parts).await?
         {
-            (planner.for_job(of_spans)?.by_spans(LaterStages::AnyTime)).await?;
-            planner = planner.for_job(of_traces)?;
+            return Ok(());
         }
         let query = QueryShape {
             needs_whole_traces: planner.plan.needs_whole_traces(),

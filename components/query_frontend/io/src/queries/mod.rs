@@ -19,6 +19,7 @@ mod source;
 mod split_traces;
 mod stages;
 mod strategy;
+mod subqueries;
 mod unsampled;
 mod view;
 mod whole;

@@ -31,14 +31,12 @@ use vivace_boxed::boxed;
 use vivace_engine::{AnswerOptions, Order};
 use vivace_model::TraceId;
 use vivace_protocol::internal::{
-    Caller, Cost, Gap, Gaps, JobOutput, MetricsQuestion, QueryJob, Question, SearchQuestion,
+    Caller, Cost, Gap, Gaps, MetricsQuestion, QueryJob, Question, SearchQuestion,
 };
-use vivace_querier::{FoundMemory, ORPHAN_CONSUMERS, TenantView};
-use vivace_query_frontend::{
-    FrontendJob, FrontendJobs, LatestStart, QueryStats, Remembered, TraceSourceError,
-};
+use vivace_querier::{ORPHAN_CONSUMERS, TenantView};
+use vivace_query_frontend::{FrontendJobs, LatestStart, QueryStats, Remembered, TraceSourceError};
 use vivace_query_metrics::limits::MAX_EXEMPLARS;
-use vivace_query_metrics::{MetricsRequest, Partials, Series};
+use vivace_query_metrics::{MetricsRequest, Series};
 use vivace_shards::breathe;
 use vivace_sort::ColdSort;
 use vivace_traceql::Static;
@@ -48,6 +46,7 @@ use super::limits::NANOS_PER_SECOND;
 use super::search::traces;
 use super::source::Inner;
 use super::stages::{LaterStages, Stages, job};
+use super::subqueries::Subqueries;
 use super::view::{QueryView, ReplicatedBlocks};
 use super::whole::count;
 
@@ -364,22 +363,8 @@ impl ParentSearch {
             })
         });
         let plan = self.inner.plan(&counting)?;
-        let found: Rc<RefCell<(Vec<Partials>, FoundMemory)>> = Rc::default();
-        let kept = Rc::clone(&found);
-        let keep = move |output| {
-            if let JobOutput::Metrics(partials) = output {
-                let (all, memory) = &mut *kept.borrow_mut();
-                memory.grows(partials.memory_bytes()).map_err(failed)?;
-                all.push(partials);
-            }
-            Ok(())
-        };
-        self.run_sample(view, counting, Rc::new(keep)).await?;
+        let (merged, _memory) = self.subqueries(view).metrics(counting).await?;
         let metrics = plan.metrics().expect("the question is a metrics query");
-        let ((all, _memory), mut merged) = (found.take(), metrics.no_partials());
-        for partials in all {
-            merged.merge_pausing(partials, breathe).await;
-        }
         let (series, step) = (metrics.finish(&merged).series, metrics.request().step);
         let services = series
             .iter()
@@ -414,7 +399,7 @@ impl ParentSearch {
         });
         let found: Rc<RefCell<BTreeSet<TraceId>>> = Rc::default();
         let kept = Rc::clone(&found);
-        let keep = move |output| {
+        let keep = async move |output| {
             let mut kept = kept.borrow_mut();
             kept.extend(traces(output).iter().flatten().map(|one| one.trace_id));
             while kept.len() > limit as usize {
@@ -427,7 +412,7 @@ impl ParentSearch {
             searched_until: start,
             ..QueryView::clone(view)
         });
-        self.run_sample(&view, search, Rc::new(keep)).await?;
+        self.subqueries(&view).run(search, keep).await?;
         let found = found.take();
         Ok((!found.is_empty()).then(|| SampledOrphans {
             service: IN_PROGRESS.to_owned(),
@@ -447,33 +432,12 @@ impl ParentSearch {
         }
     }
 
-    /// Gives `keep` the output of each job of a sample. The jobs are stages of the query, so they wait for their turn and are
-    /// retried like its own.
-    #[boxed]
-    async fn run_sample(
-        &self,
-        view: &Rc<QueryView>,
-        sampling: Arc<QueryJob>,
-        keep: Rc<dyn Fn(JobOutput) -> Result<(), TraceSourceError>>,
-    ) -> Result<(), TraceSourceError> {
-        let target = self.inner.metrics.target_bytes;
-        let jobs = self.inner.jobs(sampling, Rc::clone(view), target, Some);
-        let keeping = |FrontendJob { bytes, run, .. }: FrontendJob<Option<JobOutput>>| {
-            let keep = Rc::clone(&keep);
-            job(bytes, LatestStart::Unbounded, async move || {
-                let (output, cost) = run().await?;
-                output.map(&*keep).transpose()?;
-                Ok((None, cost))
-            })
-        };
-        let mut stage = jobs.await?.stage;
-        loop {
-            let jobs = stage.jobs.into_iter().map(keeping).collect();
-            self.stages.run(jobs, LaterStages::AnyTime).await;
-            let Some(next) = stage.next else {
-                return Ok(());
-            };
-            stage = next.stage.await?;
+    fn subqueries<'a>(&'a self, view: &'a Rc<QueryView>) -> Subqueries<'a> {
+        Subqueries {
+            inner: &self.inner,
+            stages: &self.stages,
+            view,
+            target: self.inner.metrics.target_bytes,
         }
     }
 

@@ -53,7 +53,7 @@ impl Planner {
         });
         for step in steps {
             match step {
-                Strategy::Spans => self.by_spans(LaterStages::None).await?,
+                Strategy::Spans => self.by_spans().await?,
                 Strategy::Speculative { limit, tries_all } => {
                     count("speculative");
                     finished = self.speculate(view, limit, tries_all).await?;

@@ -218,3 +218,52 @@ fn a_comparison_joins_split_traces_without_reading_their_attributes() {
         Ok(())
     });
 }
+
+#[test]
+fn a_comparison_counts_no_span_that_its_whole_trace_would_not() {
+    simulate(1, || async {
+        let first = (unix_nanos() / SECOND - 7200) / 60 * 60;
+        let span = |id, parent, name, kind| Span {
+            trace: 1,
+            id,
+            parent,
+            name,
+            kind,
+            start: (first + id) * SECOND,
+            duration: SECOND,
+            ..Span::default()
+        };
+        let stored = [span(1, 0, "root", 2), span(2, 1, "call", 3)];
+        let block = SpanLocation::Block(Format::VParquet5, 1 << 30);
+        // The server half of the call, which has no parent ID; the root, sent again.
+        for later in [span(2, 0, "serve", 2), stored[0].clone()] {
+            for place in [block, SpanLocation::Live] {
+                let (mut whole, mut split) = (Store::default(), Store::default());
+                let mut all = stored.to_vec();
+                all.extend((later.name != "root").then(|| later.clone()));
+                whole.add("all", block, &all, None).await;
+                whole.add("other", block, &stored[..1], None).await;
+                split.add("all", block, &stored, None).await;
+                split
+                    .add("all", place, std::slice::from_ref(&later), None)
+                    .await;
+                split.add("other", block, &stored[..1], None).await;
+                let whole = Server::start(whole, 0, None).await?;
+                let split = Server::start(split, 64 << 20, None).await?;
+                let callers = ["other", "all"].map(Caller::unrestricted);
+                for query in [
+                    "{ nestedSetParent < 0 } | compare({ status = error })",
+                    "{} | compare({ nestedSetParent < 0 })",
+                ] {
+                    let end = first + 120;
+                    let target = format!("/api/metrics/query?q={query}&start={first}&end={end}");
+                    let wanted = whole.ask(&callers, &target).await.json()["series"].take();
+                    let found = split.ask(&callers, &target).await.json()["series"].take();
+                    assert!(wanted.to_string().contains("rootName"), "{wanted}");
+                    assert_eq!(found, wanted, "{}: {query}", later.name);
+                }
+            }
+        }
+        Ok(())
+    });
+}
