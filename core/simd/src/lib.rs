@@ -4,6 +4,8 @@
 
 #[cfg(target_arch = "x86_64")]
 mod avx2;
+#[cfg(all(target_arch = "aarch64", target_endian = "little"))]
+mod neon;
 mod portable;
 
 /// Calls the loop of a name that suits the CPU.
@@ -13,6 +15,11 @@ macro_rules! chosen {
         if avx2::is_there() {
             // SAFETY: the CPU has all features that the functions of this module are compiled with; they ask for nothing else.
             return unsafe { avx2::$name($($argument),*) };
+        }
+        #[cfg(all(target_arch = "aarch64", target_endian = "little"))]
+        if std::arch::is_aarch64_feature_detected!("neon") {
+            // SAFETY: the functions of this module ask for nothing but NEON.
+            return unsafe { neon::$name($($argument),*) };
         }
         portable::$name($($argument),*)
     }};
@@ -78,7 +85,7 @@ mod tests {
         }
 
         #[test]
-        fn sets(numbers in vec(prop_oneof![0..400_u32, any::<u32>()], 0..300), set in vec(any::<u64>(), 0..6)) {
+        fn sets(numbers in vec(prop_oneof![0..400_u32, 0..2400_u32, any::<u32>()], 0..300), set in vec(any::<u64>(), 0..36)) {
             prop_assert_eq!(look_up(&numbers, &set), portable::look_up(&numbers, &set));
             let wanted = numbers.last().copied().unwrap_or(0);
             prop_assert_eq!(equal_codes(&numbers, wanted), portable::equal_codes(&numbers, wanted));
