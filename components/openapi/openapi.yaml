@@ -1270,6 +1270,19 @@ paths:
       responses:
         "200": {description: The limits., content: {application/json: {schema: {$ref: "#/components/schemas/EffectiveOverrides"}}, text/html: *plain}}
         <<: *gateErrors
+  /debug/pprof/profile:
+    get:
+      operationId: recordCpuProfile
+      summary: Record a CPU profile of the process
+      tags: [status]
+      security: *operator
+      parameters:
+        - {name: seconds, in: query, schema: {type: integer, minimum: 1, maximum: 600, default: 30}}
+      responses:
+        "200": {description: "The profile in pprof's format, compressed with gzip.", content: {application/octet-stream: {schema: {type: string, format: binary}}}}
+        "400": {description: The number of seconds is invalid., content: {text/plain: *plain}}
+        "409": {description: Another profile is being recorded., content: {text/plain: *plain}}
+        <<: *gateErrors
 
   /memberlist:
     get:

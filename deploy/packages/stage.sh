@@ -52,7 +52,8 @@ compile() {
   [[ "$(readelf -d "$compiled/vivace")" != *libssl* ]] || fail "$compiled/vivace links the system's OpenSSL; unset OPENSSL_NO_VENDOR"
 }
 
-# stage_binaries FROM TO: puts stripped binaries into the directory TO. With an empty FROM, builds them first.
+# stage_binaries FROM TO: puts binaries with symbols, but without debug information, into the directory TO.
+# With an empty FROM, builds them first.
 stage_binaries() {
   local from="$1" to="$2" name
   need strip binutils
@@ -64,7 +65,7 @@ stage_binaries() {
   mkdir -p "$to"
   for name in vivace vivace-load; do
     [ -x "$from/$name" ] || fail "$from/$name is missing; leave out --binaries to have it built"
-    strip -o "$to/$name" "$from/$name"
+    strip --strip-debug -o "$to/$name" "$from/$name"
     chmod 755 "$to/$name"
   done
   [[ "$("$to/vivace" -version)" == *"branch: vivace-$version,"* ]] || fail "$from/vivace is not version $version, which Cargo.toml names"

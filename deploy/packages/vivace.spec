@@ -1,5 +1,5 @@
 # build.sh defines the macros that start with vivace_.
-# The binaries are already stripped.
+# The binaries keep their symbols, and have no debug information.
 %global debug_package %{nil}
 %global __os_install_post %{nil}
 %global _build_id_links none

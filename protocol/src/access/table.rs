@@ -134,6 +134,7 @@ pub static ENDPOINTS: &[Endpoint] = &[
     operator(&["DELETE"], "/status/queries/{id}").of(Part::QueryFrontend, Tenants::None),
     operator(GET, "/status/overrides"),
     operator(GET, "/status/overrides/{tenant}"),
+    operator(GET, "/debug/pprof/profile"),
     operator(GET, "/usage_metrics").internal(),
     operator(ANY, "/memberlist"),
     operator(LIST, "/live-store/ring"),

@@ -252,6 +252,7 @@ def test_status(guarded):
     for name in ("checkReadiness", "echo", "getBuildInfo", "getMetrics", "getUsageMetrics", "getStatus", "getUsageStats", "getOpenapi"):
         guarded.call(name)
     guarded.call("listGossipMembers")
+    guarded.call("recordCpuProfile", {"seconds": 1})
     assert guarded.call("listQueries", JSON) == {"queries": []}
     guarded.call("cancelQuery", {"id": "1"}, status=404)
     for section in OPERATIONS["getStatusSection"].parameters["endpoint"]["schema"]["enum"]:

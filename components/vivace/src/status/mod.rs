@@ -136,7 +136,7 @@ pub fn add_routes(router: Router, process: &Arc<Process>) -> Router {
         router = router.route(methods, path, name, answer);
     }
     if process.config.server.register_instrumentation {
-        router = add_metrics(router);
+        router = vivace_profiler::add_route(add_metrics(router));
     }
     router
 }

@@ -170,3 +170,40 @@ fn routes_methods_and_forms() -> Result {
     );
     Ok(())
 }
+
+/// The part of pprof's format that has all names.
+#[derive(prost::Message)]
+struct ProfileStrings {
+    #[prost(string, repeated, tag = "6")]
+    strings: Vec<String>,
+}
+
+#[test]
+fn a_cpu_profile_names_what_the_shards_do_and_exports_go_on() -> Result {
+    let server = Server::start()?;
+    let profile = |seconds| {
+        let path = format!("/debug/pprof/profile?seconds={seconds}");
+        let answer = server.request("GET", &path, &[]);
+        answer.map_err(|error| error.to_string())
+    };
+    assert_eq!(profile(0)?.status, 400);
+    // A starved server may get no sample in one second.
+    for _ in 0..30 {
+        let answer = std::thread::scope(|scope| -> Result<_> {
+            let recorded = scope.spawn(|| profile(1));
+            while !recorded.is_finished() {
+                assert_eq!(server.post_otlp(&export(7, 1, 30))?.status, 200);
+            }
+            Ok(recorded.join().unwrap()?)
+        })?;
+        assert_eq!(answer.status, 200, "{}", answer.text());
+        let mut encoded = Vec::new();
+        flate2::read::GzDecoder::new(&answer.body[..]).read_to_end(&mut encoded)?;
+        let strings = ProfileStrings::decode(&encoded[..])?.strings;
+        let has = |part| strings.iter().any(|one| one.contains(part));
+        if has("shard-") && has("vivace_shards::http::") {
+            return Ok(());
+        }
+    }
+    Err("no profile has a sample of an export".into())
+}

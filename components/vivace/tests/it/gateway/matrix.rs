@@ -63,6 +63,7 @@ async fn call(
     }
     let path = match endpoint.path {
         table::JAEGER_HTTP => "/api/traces",
+        "/debug/pprof/profile" => "/debug/pprof/profile?seconds=0",
         path => path,
     };
     let parts = path
