@@ -22,8 +22,8 @@ use vivace_storage::{Blocklist, Storage};
 
 use crate::error::Error;
 use crate::limits::{
-    BLOCKS_AT_ONCE, LOG_RESERVE_BYTES, MEMORY_PATIENCE, RECORDS_PER_BREATH, RETRY_FIRST,
-    RETRY_MOST, SMALL_SECTION_BYTES,
+    BLOCKS_AT_ONCE, FIRST_POLL_PATIENCE, LOG_RESERVE_BYTES, MEMORY_PATIENCE, RECORDS_PER_BREATH,
+    RETRY_FIRST, RETRY_MOST, SMALL_SECTION_BYTES,
 };
 use crate::ranges;
 use crate::request::{BuildShards, build_in_ranges, build_on};
@@ -221,6 +221,15 @@ impl Inner {
             let Err(error) = self.take_over(partition, section, &passes, again).await else {
                 break;
             };
+            // Deduplication needs the blocklist, so a section that is due right after a start waits for the first poll.
+            if matches!(error, Error::Log { what: "read", .. })
+                && !self.deps.blocklist.is_complete()
+                && started.elapsed() < FIRST_POLL_PATIENCE
+            {
+                again = true;
+                sleep(backoff.next_delay()).await;
+                continue;
+            }
             if again {
                 metrics.completion_retries_failed.inc();
             }
