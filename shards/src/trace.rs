@@ -28,6 +28,7 @@ pub trait Tracer {
 }
 
 /// Whether any shard has a tracer: saves the others a lookup for each request.
+/// Relaxed: a shard uses only its own tracer, and always sees its own store.
 static IS_INSTALLED: AtomicBool = AtomicBool::new(false);
 
 #[derive(Default)]

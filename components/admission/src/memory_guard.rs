@@ -49,6 +49,7 @@ const KEPT_WITHOUT_LIMIT: std::ffi::c_long = 3_600_000;
 const PURGE_DELAY_VARIABLE: &str = "MIMALLOC_PURGE_DELAY";
 
 /// Counts requests to the allocator, for each shard's own heap: to give pages back, and to find the ones nobody uses.
+/// Relaxed: `WANTED` orders the increment before the load of a shard that it wakes.
 static COLLECTIONS: AtomicU64 = AtomicU64::new(0);
 static TIDYINGS: AtomicU64 = AtomicU64::new(0);
 /// One of them has grown.

@@ -134,6 +134,7 @@ pub struct SummaryShare {
     limit: u64,
     used: AtomicU64,
     /// The size of the last summary that did not fit.
+    /// Relaxed: it is an estimate of the next demand.
     refused: AtomicU64,
 }
 

@@ -14,6 +14,7 @@ pub struct Detectors {
     tenants: Mutex<BTreeMap<String, Arc<Detector>>>,
     pool: Arc<Pool>,
     /// The number of the interval that `advance` has begun.
+    /// Relaxed: `fetch_max` alone picks the one caller that begins an interval, and the tenants are behind their mutex.
     interval: AtomicU64,
 }
 

@@ -14,6 +14,7 @@ use crate::limits::{DISK_QUEUE, DISK_WRITE_DEPTH};
 pub(super) struct SyncThreads {
     sender: flume::Sender<Write>,
     queue: flume::Receiver<Write>,
+    /// Relaxed: it only bounds their number, and writes travel through the queue.
     threads: AtomicUsize,
 }
 

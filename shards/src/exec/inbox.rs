@@ -101,6 +101,7 @@ impl Inbox {
 
     /// Says that the shard runs and needs no ringing.
     pub(crate) fn awake(&self) {
+        // Relaxed: only this thread sets the flag, so it cannot miss that.
         if self.sleeping.load(Ordering::Relaxed) {
             self.sleeping.store(false, Ordering::SeqCst);
         }

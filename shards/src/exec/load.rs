@@ -10,6 +10,7 @@ use crate::limits::{BUSY_MARGIN, BUSY_MEMORY, BUSY_PART};
 const LEAST_SHARDS: usize = 4;
 
 /// A leaky bucket, as the time when it will be empty. Only its shard writes it.
+/// Relaxed: other shards take it as a hint.
 #[derive(Default)]
 pub(crate) struct Load(AtomicU64);
 

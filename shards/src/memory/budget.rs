@@ -19,6 +19,7 @@ const MAX_GRANT_BYTES: u64 = 4 << 20;
 #[derive(Debug)]
 pub(crate) struct Pool {
     /// `u64::MAX` when there is none.
+    /// Relaxed: like the counters below, it guards no other memory. Racing charges are decided by compare-and-swap.
     pub(super) limit: AtomicU64,
     /// A power of two.
     grant: u64,

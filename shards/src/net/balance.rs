@@ -26,6 +26,7 @@ fn groups() -> MutexGuard<'static, HashMap<SocketAddr, Vec<Arc<Member>>>> {
 /// What the others know of a listener.
 struct Member {
     /// Its open connections, with those that it is about to take.
+    /// Relaxed: a stale number only makes the choice of a shard less even.
     open: AtomicUsize,
     sender: flume::Sender<Accepted>,
 }

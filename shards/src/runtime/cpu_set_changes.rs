@@ -13,6 +13,7 @@ use crate::{disk, shard_count, shard_id, time};
 const SHARD_CHECK_PERIOD: Duration = Duration::from_secs(5);
 
 /// How often the CPU set has changed.
+/// Relaxed: it is polled, and a thread then asks the kernel for the set.
 static CHANGES: AtomicU64 = AtomicU64::new(0);
 
 /// Tells one thread about each change, without a system call.

@@ -24,6 +24,7 @@ pub(crate) struct Pulse {
     /// When the shard began the turn it is in; 0 while it waits in its driver.
     turn: AtomicU64,
     /// Where the task that it polls was spawned.
+    /// Relaxed: a location is never written, and a site that does not belong to `turn` only misleads a log line.
     site: AtomicPtr<Location<'static>>,
 }
 

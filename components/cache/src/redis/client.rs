@@ -21,6 +21,7 @@ pub struct Client {
     way: Way,
     /// For a single name that turns out to be that of a cluster.
     cluster: Option<ClusterClient>,
+    /// Relaxed: `cluster` never changes, and a stale value costs one more redirection.
     is_cluster: AtomicBool,
 }
 

@@ -27,6 +27,7 @@ pub type Client = BaseConsumer<Group>;
 #[derive(Default)]
 pub struct Control {
     /// A shard takes records.
+    /// Relaxed: the group's thread polls both flags, and records travel through channels.
     pub is_started: AtomicBool,
     pub is_stopping: AtomicBool,
 }

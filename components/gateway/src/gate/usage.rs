@@ -19,6 +19,7 @@ pub struct Usage {
     bytes: Bucket,
     running_reads: AtomicU64,
     /// Of its last request, in days since 1970.
+    /// Relaxed: the swap alone picks the one request that is the first of a day.
     day: AtomicI64,
 }
 

@@ -31,6 +31,7 @@ pub struct Asker {
     patience: Duration,
     /// The leader of each partition that had one when the metadata was read last.
     leaders: Mutex<BTreeMap<u32, i32>>,
+    /// Relaxed: all its accesses are read-modify-writes, and `leaders` has its own mutex.
     was_missing: AtomicBool,
 }
 

@@ -30,6 +30,7 @@ pub struct Context {
     /// How often a connection to a broker has failed.
     disconnects: AtomicU64,
     /// ACLs deny the client's consumer group. librdkafka reports it once.
+    /// Relaxed: it is set once, and guards no other memory.
     is_group_denied: AtomicBool,
 }
 

@@ -93,7 +93,9 @@ pub struct Cluster {
     /// The topic when it was looked at last, for readers.
     seen: tokio::sync::Mutex<Option<(Instant, Option<TopicMetadata>)>>,
     lag: Lag,
+    /// Relaxed: the swap alone picks the one caller that registers the metric.
     lag_is_shown: AtomicBool,
+    /// Relaxed: it is set once, and guards no other memory. A call that misses it began before the close.
     closed: AtomicBool,
 }
 

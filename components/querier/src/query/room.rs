@@ -29,6 +29,7 @@ const IDLE_SHARE: u64 = 16;
 pub(crate) struct Gate {
     pub(super) scheduler: Arc<Scheduler>,
     /// What recent chunks of the process took by span. 0: no chunk has told yet.
+    /// Relaxed: it is an estimate, which may lose an update.
     bytes_per_span: Arc<AtomicU64>,
     decoders: Rc<Decoders>,
     /// Chunks take no memory in advance: an estimate that is too high would leave none of a reservation for the results.

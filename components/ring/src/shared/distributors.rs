@@ -25,6 +25,7 @@ pub struct Distributors {
     period: Duration,
     timeout: Duration,
     all: Watched<Arc<Instances>>,
+    /// Relaxed: it divides a rate limit, and is never used together with `all`.
     healthy: AtomicU64,
     trouble: SharedThrottle,
 }

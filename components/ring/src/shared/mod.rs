@@ -45,6 +45,7 @@ pub struct Shared {
     remove_owner: bool,
     is_observer: bool,
     /// No span has been written yet, so none can be sent again.
+    /// Relaxed: it guards no other memory, and lags Kafka by far more than by a reordering.
     pub log_is_empty: AtomicBool,
     /// Held while this process changes what it is in the rings.
     me: Mutex<Me>,

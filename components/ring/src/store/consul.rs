@@ -28,6 +28,7 @@ pub struct Consul {
     /// The ACL token; empty for none.
     token: Arc<Watched<String>>,
     /// Where the next blocking query begins.
+    /// Relaxed: with a stale index, the query only returns at once.
     index: AtomicU64,
     /// When that may be.
     turn: tokio::sync::Mutex<Instant>,

@@ -25,6 +25,7 @@ pub struct Etcd {
     /// With their schemes.
     endpoints: Vec<String>,
     /// The one in use.
+    /// Relaxed: `endpoints` never changes, and a stale position costs one more attempt.
     endpoint: AtomicUsize,
     settings: Settings,
     /// The key, as etcd's JSON has it.

@@ -266,9 +266,10 @@ impl Samplers for SamplerClient {
         let policies = &self.shared.policies;
         match self.remote {
             Some(_) => {
+                // In this order, policies that become known meanwhile are seen by one of the two tests.
                 self.shared.has_diverted.load(Relaxed)
-                    || policies.has_or_had(tenant)
                     || (!policies.is_known() && self.shared.has_samplers.load(Relaxed))
+                    || policies.has_or_had(tenant)
             }
             None => self.shared.embedded_partitions().is_some(),
         }

@@ -47,6 +47,7 @@ pub struct SamplingState {
     /// Of a cluster's sampler gateway. None: not known yet.
     pub(crate) routing: watch::Sender<Option<Arc<RoutingSchedule>>>,
     /// Of a cluster's query frontend: a sampler has run.
+    /// Relaxed: both flags guard no other memory, and lag their sources by a poll, which is far longer than a reordering.
     pub(crate) has_samplers: AtomicBool,
     /// Of a cluster's query frontend: spans of tenants without policies may wait in the adaptive topic.
     pub(crate) has_diverted: AtomicBool,

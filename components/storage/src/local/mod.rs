@@ -14,7 +14,8 @@ use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::{Acquire, Release};
 
 use bytes::Bytes;
 use vivace_shards::side;
@@ -46,9 +47,11 @@ impl Place {
     /// Of a store whose folder has gone, as with a disk that is not there any more, nobody can say what is in it. One that was never there is
     /// a new and empty one.
     fn check(&self) -> io::Result<()> {
+        // Read first, since another thread may create the folder after this one has missed it.
+        let was_known = self.is_known.load(Acquire);
         if self.root.is_dir() {
-            self.is_known.store(true, Relaxed);
-        } else if self.is_known.load(Relaxed) {
+            self.is_known.store(true, Release);
+        } else if was_known {
             return Err(io::Error::other("the storage directory no longer exists"));
         }
         Ok(())

@@ -50,6 +50,7 @@ pub struct Cluster {
     instance: Arc<Instance>,
     is_replica: bool,
     /// Before this offset of its partition no query needs a live store.
+    /// Relaxed: it guards no other memory, and a stale offset only delays a scale down.
     pub released: Arc<AtomicU64>,
     /// What this process has left out as a live store.
     pub shortfalls: Arc<Shortfalls>,

@@ -37,6 +37,7 @@ type Subscriber = Box<dyn Fn(&Token) -> Option<Result<(), Failure>> + Send>;
 pub struct Tokens {
     state: Mutex<State>,
     /// A broker has refused a client since the thread's last step.
+    /// Relaxed: the swap loses no refusal, and the token is behind the mutex.
     is_refused: AtomicBool,
 }
 

@@ -56,6 +56,7 @@ pub struct ReplicaDeps {
     /// The consumer group whose offsets show this live store's lag, and whose metadata outlives the ring.
     pub group: String,
     /// Set to the offset before which no query needs this live store.
+    /// Relaxed: its reader needs nothing but the number.
     pub released: Arc<AtomicU64>,
     pub shortfalls: Arc<Shortfalls>,
     /// Told while the partition cannot be consumed.

@@ -60,6 +60,7 @@ impl Secret {
         WatchedSecret::File(Watched::once_written(path, move |path| {
             let text = read_text(path).map_err(|error| error.to_string())?;
             let text = text.trim();
+            // Relaxed: the flag guards no other memory.
             match had_text.fetch_or(!text.is_empty(), Relaxed) && text.is_empty() {
                 true => Err(format!("{} is empty", path.display())),
                 false => Ok(text.to_owned()),

@@ -10,6 +10,7 @@ use crate::limits::{PROBE_INTERVAL, PROBES};
 use crate::queue::Header;
 
 /// Requests that were dropped whole since the endpoint last accepted anything.
+/// Relaxed: it only spaces out probes.
 #[derive(Debug, Default)]
 pub struct RefusalStreak(AtomicU32);
 
