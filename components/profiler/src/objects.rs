@@ -4,10 +4,13 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::ops::Range;
+use std::os::unix::fs::FileExt as _;
 
 use framehop::{CacheNative, ExplicitModuleSectionInfo, Module, UnwinderNative};
+use object::NativeEndian as Native;
+use object::elf::{FileHeader64, STT_FUNC, SectionHeader64, Sym64};
 use object::read::ReadCache;
-use object::{Object as _, ObjectSection as _, ObjectSymbol as _, SymbolKind};
+use object::read::elf::{FileHeader as _, SectionHeader as _, SectionTable, Sym as _};
 
 use crate::sampling::Sample;
 
@@ -16,8 +19,10 @@ const MAX_FRAMES: usize = 128;
 /// Names have their generic arguments, which can be pages long.
 const MAX_NAME_BYTES: usize = 300;
 
-type Elf<'file> =
-    object::read::elf::ElfFile64<'file, object::NativeEndian, &'file ReadCache<&'file File>>;
+/// A longer symbol is shown without demangling.
+const MAX_SYMBOL_BYTES: usize = 16 << 10;
+
+type ElfReader<'file> = ReadCache<&'file File>;
 
 /// Code that is mapped into the process.
 struct Mapping {
@@ -84,25 +89,10 @@ impl Objects {
             let mut own = names.range_mut(mapping.addresses.clone());
             own.by_ref()
                 .for_each(|(_, name)| name.clone_from(&mapping.name));
-            let Some((file, bias)) = &mapping.file else {
-                continue;
-            };
-            let file = ReadCache::new(file);
-            let Ok(elf) = Elf::parse(&file) else {
-                continue;
-            };
-            let symbols = elf.dynamic_symbols().chain(elf.symbols());
-            for function in symbols.filter(|symbol| symbol.kind() == SymbolKind::Text) {
-                let start = function.address().wrapping_add(*bias);
-                let mut within = names
-                    .range_mut(start..start.saturating_add(function.size()))
-                    .peekable();
-                if within.peek().is_some()
-                    && let Ok(symbol) = function.name()
-                {
-                    let mut demangled = format!("{:#}", rustc_demangle::demangle(symbol));
-                    demangled.truncate(demangled.floor_char_boundary(MAX_NAME_BYTES));
-                    within.for_each(|(_, name)| name.clone_from(&demangled));
+            if let Some((file, bias)) = &mapping.file {
+                // Libraries usually have only the first table.
+                for tables in [(".dynsym", ".dynstr"), (".symtab", ".strtab")] {
+                    name_functions(file, tables, *bias, &mut names);
                 }
             }
         }
@@ -121,18 +111,64 @@ fn executable_mapping(line: &str) -> Option<(Range<u64>, u64, &str)> {
     Some((hex(start)?..hex(end)?, offset, path))
 }
 
+/// The crate's `File` would also read the names of all symbols, which have 20 MB.
+fn sections<'file>(
+    reader: &'file ElfReader<'file>,
+) -> Option<SectionTable<'file, FileHeader64<Native>, &'file ElfReader<'file>>> {
+    let header = FileHeader64::<Native>::parse(reader).ok()?;
+    header.sections(Native, reader).ok()
+}
+
+/// Names the addresses that lie in a function of a symbol table. None: the file has no such table.
+fn name_functions(
+    file: &File,
+    (symbols, strings): (&str, &str),
+    bias: u64,
+    names: &mut BTreeMap<u64, String>,
+) -> Option<()> {
+    let reader = ReadCache::new(file);
+    let sections = sections(&reader)?;
+    let (_, symbols) = sections.section_by_name(Native, symbols.as_bytes())?;
+    let (_, strings) = sections.section_by_name(Native, strings.as_bytes())?;
+    let symbols: &[Sym64<Native>] = symbols.data_as_array(Native, &reader).ok()?;
+    let mut buffer = vec![0; MAX_SYMBOL_BYTES];
+    for function in symbols.iter().filter(|one| one.st_type() == STT_FUNC) {
+        let start = function.st_value(Native).wrapping_add(bias);
+        let addresses = start..start.saturating_add(function.st_size(Native));
+        if names.range(addresses.clone()).next().is_none() {
+            continue;
+        }
+        let offset = strings.sh_offset(Native) + u64::from(function.st_name(Native));
+        let read = file.read_at(&mut buffer, offset).ok()?;
+        let symbol = String::from_utf8_lossy(buffer[..read].split(|byte| *byte == 0).next()?);
+        let mut demangled = format!("{:#}", rustc_demangle::demangle(&symbol));
+        demangled.truncate(demangled.floor_char_boundary(MAX_NAME_BYTES));
+        (names.range_mut(addresses)).for_each(|(_, name)| name.clone_from(&demangled));
+    }
+    Some(())
+}
+
 /// Returns the tables of a file, and what is added to its addresses in memory. `file_start`: where its first byte would be there.
 fn unwind_tables(
     file: &File,
     file_start: u64,
 ) -> Option<(u64, ExplicitModuleSectionInfo<Vec<u8>>)> {
-    let file = ReadCache::new(file);
-    let elf = Elf::parse(&file).ok()?;
-    let section = |name| elf.section_by_name(name);
-    let addresses = |name| section(name).map(|one| one.address()..one.address() + one.size());
-    let data = |name| Some(section(name)?.data().ok()?.to_vec());
+    let reader = ReadCache::new(file);
+    let sections = sections(&reader)?;
+    let section = |name: &str| -> Option<&SectionHeader64<Native>> {
+        Some(sections.section_by_name(Native, name.as_bytes())?.1)
+    };
+    let addresses = |name| {
+        let (start, bytes) = section(name).map(|one| (one.sh_addr(Native), one.sh_size(Native)))?;
+        Some(start..start + bytes)
+    };
+    let data = |name| {
+        let (offset, bytes) = section(name)?.file_range(Native)?;
+        let mut data = vec![0; usize::try_from(bytes).ok()?];
+        file.read_exact_at(&mut data, offset).ok().map(|()| data)
+    };
     let text = section(".text")?;
-    let bias = (file_start.wrapping_add(text.file_range()?.0)).wrapping_sub(text.address());
+    let bias = (file_start.wrapping_add(text.sh_offset(Native))).wrapping_sub(text.sh_addr(Native));
     let tables = ExplicitModuleSectionInfo {
         text_svma: addresses(".text"),
         got_svma: addresses(".got"),

@@ -23,7 +23,7 @@ pub const PERIOD: Duration = Duration::from_millis(10);
 pub const SLOTS: usize = 4096;
 
 /// Callers whose frames lie beyond this part of the stack are missing from a sample.
-const STACK_BYTES: usize = 128 << 10;
+const STACK_BYTES: usize = 256 << 10;
 
 /// On x86-64, a function may keep registers in so many bytes below the stack pointer.
 const RED_ZONE_BYTES: u64 = 128;
