@@ -61,5 +61,5 @@ pub const RANGE_BYTES: u64 = 90 << 20;
 /// Such ranges of one block. Each shard holds the texts of all of them.
 pub const MAX_RANGES: u32 = 3;
 
-/// A section waits so long for the first blocklist poll before that counts as a failure.
+/// How long a section waits for the first blocklist poll before its retries are logged as failures.
 pub const FIRST_POLL_PATIENCE: Duration = Duration::from_secs(30);

@@ -1,4 +1,6 @@
 //! The executable and its shared libraries: their unwind tables and the names of their functions.
+//!
+//! Reading these files blocks. Only the recording does so, on a blocking thread and never on a shard.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -76,7 +78,7 @@ impl Objects {
         let (first, registers) = (sample.instruction, sample.registers);
         let mut frames = (self.unwinder).iter_frames(first, registers, &mut self.cache, &mut read);
         let addresses = std::iter::from_fn(|| Some(frames.next().ok()??.address_for_lookup()));
-        // Without unwind tables, any word of the stack may be taken for an address. Only those of code may leave the process.
+        // Without unwind tables, any word of the stack may be taken for an address. Only addresses of code are kept.
         let is_code =
             |address: &u64| (self.mappings.iter()).any(|one| one.addresses.contains(address));
         addresses.take_while(is_code).take(MAX_FRAMES).collect()

@@ -1,4 +1,6 @@
 //! Records one profile: follows the threads of the process, and counts their stacks.
+//!
+//! It sleeps and reads files, so it runs on a blocking thread and never on a shard.
 
 use std::collections::{BTreeMap, HashMap};
 use std::io;
