@@ -5,6 +5,7 @@ use vivace_engine::{MatchedFilters, Part};
 use super::causes::{CausesPlan, Summarizing};
 use super::metrics::{CountPlan, Counting};
 use super::plan::Evaluation;
+use super::search::visible_sort_keys::VisibleSortKeys;
 use super::search::{Search, SearchPlan};
 use super::span_source::{RunningJob, SpanSource};
 use super::tags::{Tags, TagsPlan};
@@ -43,6 +44,15 @@ impl RunningJob<'_> {
             }
         } else if let (Some(_), Err(reason)) = (self.block(), &self.plan.projection) {
             self.querier.count_scan(*reason, &mut self.cost);
+        }
+        if let Some(mask) = &self.plan.mask
+            && self.accepts_sort_keys
+            && self.has_masked_shortcut()
+            && let Some(mut keys) = VisibleSortKeys::new(plan, mask)
+            && let SpanSource::Chunks(chunks) = self.source
+        {
+            Box::pin(self.scan_unmasked(chunks, &mut keys)).await?;
+            return keys.answer();
         }
         let mut search = Search::new(plan, self.excluded());
         self.scan(&mut search).await?;

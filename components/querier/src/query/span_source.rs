@@ -107,6 +107,13 @@ impl<'j> RunningJob<'j> {
         )
     }
 
+    /// Whether a restricted reader's query can run on stored chunks, without a join of their visible spans.
+    pub fn has_masked_shortcut(&self) -> bool {
+        self.job.excluded.is_empty()
+            && !self.plan.needs_whole_traces()
+            && reads_own_values(&self.plan.looked())
+    }
+
     /// Shows a visitor the spans that the reader may see, until it has enough.
     pub async fn scan(&mut self, visitor: &mut dyn Shortcut) -> Result<(), Error> {
         let Self {
@@ -126,14 +133,11 @@ impl<'j> RunningJob<'j> {
             (SpanSource::Chunks(chunks), None) => self.scan_unmasked(chunks, visitor).await,
             (SpanSource::Chunks(chunks), Some(mask)) => {
                 let looked = &plan.looked();
-                let has_shortcut = job.excluded.is_empty()
-                    && !plan.needs_whole_traces()
-                    && reads_own_values(looked);
                 let mut masked = Masked {
                     mask,
                     plan,
                     looked,
-                    visitor: match has_shortcut {
+                    visitor: match self.has_masked_shortcut() {
                         true => MaskedVisitor::InPlace(visitor),
                         false => MaskedVisitor::Joined(visitor),
                     },
@@ -144,7 +148,8 @@ impl<'j> RunningJob<'j> {
         }
     }
 
-    async fn scan_unmasked(
+    /// Shows a visitor the stored chunks, with their hidden spans.
+    pub async fn scan_unmasked(
         &mut self,
         chunks: StoredChunks<'_>,
         visitor: &mut dyn Visitor,

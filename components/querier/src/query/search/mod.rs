@@ -4,6 +4,7 @@ pub(super) mod block;
 pub(super) mod masked;
 pub(super) mod probe;
 pub(super) mod sort_keys;
+pub(super) mod visible_sort_keys;
 
 use std::cell::Cell;
 use std::collections::HashMap;

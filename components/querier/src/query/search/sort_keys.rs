@@ -25,18 +25,18 @@ use crate::query::source::prune::{Candidates, row_groups_of};
 use crate::query::walk::{VisitError, Visitor};
 
 /// The first places of an order.
-struct Top {
-    options: AnswerOptions,
-    places: Vec<SortPosition>,
+pub(super) struct Top {
+    pub options: AnswerOptions,
+    pub places: Vec<SortPosition>,
 }
 
 impl Top {
     /// No place after this one can enter.
-    fn until(&self) -> Option<SortPosition> {
+    pub fn until(&self) -> Option<SortPosition> {
         self.places.get(self.options.limit as usize - 1).copied()
     }
 
-    fn add(&mut self, places: impl Iterator<Item = SortPosition>) {
+    pub fn add(&mut self, places: impl Iterator<Item = SortPosition>) {
         let (from, until, limit) = (self.options.from, self.until(), self.options.limit as usize);
         let places = places.filter(|place| from.is_none_or(|from| *place >= from));
         let places = places.filter(|place| until.is_none_or(|until| *place < until));

@@ -33,11 +33,11 @@ pub(super) fn traces(found: JobOutput) -> Option<Vec<TraceResult>> {
     }
 }
 
-/// A job of an ordered search finds only sort keys in a block. A restricted reader's does not, since stored times include hidden spans.
+/// A job of an ordered search may find only sort keys in a block. For a restricted reader, earlier releases return results all the same.
 pub(super) fn with_sort_keys(job: &QueryJob, source: &Source) -> Source {
     match (&job.question, source.clone()) {
         (Question::Search(search), Source::Block { meta, part, parts })
-            if search.options.is_top_k() && !job.caller.policy.is_restricted() =>
+            if search.options.is_top_k() =>
         {
             Source::SortKeys { meta, part, parts }
         }
