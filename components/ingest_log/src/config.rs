@@ -52,6 +52,8 @@ pub struct Config {
     /// Bytes a second that each shard reads after a start to verify older segments; 0 = only what
     /// is read anyway is verified.
     pub scrub_bytes_per_second: u64,
+    /// Appends are not synced. The caller must discard such a log before it opens it after a restart, which may find it damaged.
+    pub is_scratch: bool,
 }
 
 impl Default for Config {
@@ -75,6 +77,7 @@ impl Default for Config {
             hard_max_bytes: 0,
             retention_interval: Duration::from_secs(1),
             scrub_bytes_per_second: 64 << 20,
+            is_scratch: false,
         }
     }
 }

@@ -130,7 +130,10 @@ impl Partition {
         let parts = busy.polls(encode(&group, self.key(base))).await;
         let begun = Instant::now();
         // The segment was synced when it was prepared or recovered, and gets no other writes.
-        let written = file.write_through_at(group.start, parts);
+        let written = match self.config.is_scratch {
+            true => file.write_at(group.start, parts),
+            false => file.write_through_at(group.start, parts),
+        };
         match busy.polls(written).await {
             Ok(()) => {
                 self.metrics

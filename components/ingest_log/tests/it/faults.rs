@@ -560,3 +560,23 @@ fn earlier_frames_in_the_wrong_place_are_reported_once_and_as_what_they_hit() {
         handle.close().await;
     });
 }
+
+#[test]
+fn only_a_scratch_log_acknowledges_records_without_a_sync() {
+    for is_scratch in [false, true] {
+        simulate(&Sim::new(1), move |disk| async move {
+            let config = Config {
+                is_scratch,
+                ..config("/log")
+            };
+            let handle = start(&config).await.unwrap();
+            handle.append(0, record(1, 100)).await.unwrap();
+            // The next segment is ready by then.
+            time::sleep(Duration::from_secs(1)).await;
+            disk.inject(Fault::once(Operation::Sync, libc::EIO));
+            let appended = handle.append(0, record(2, 100)).await;
+            assert_eq!(appended.is_ok(), is_scratch);
+            assert_eq!(ids(&handle).await.contains(&2), is_scratch);
+        });
+    }
+}

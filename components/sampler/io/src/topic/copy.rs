@@ -47,6 +47,7 @@ impl Folder {
             keep_bytes: 0,
             max_bytes: 0,
             scrub_bytes_per_second: 0,
+            is_scratch: true,
             ..ingest
         };
         let deps = log::LogDeps {
