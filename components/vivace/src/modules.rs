@@ -185,6 +185,10 @@ impl Modules {
         self.with(|table| table.stopping = true);
     }
 
+    pub fn is_stopping(&self) -> bool {
+        self.with(|table| table.stopping)
+    }
+
     /// `Ok` with the body of a ready answer, `Err` with the body of a 503 (observability.md §5.1).
     pub fn readiness(&self) -> Result<&'static str, String> {
         self.with(|table| {

@@ -136,7 +136,9 @@ pub fn add_routes(router: Router, process: &Arc<Process>) -> Router {
         router = router.route(methods, path, name, answer);
     }
     if process.config.server.register_instrumentation {
-        router = vivace_profiler::add_route(add_metrics(router));
+        let process = Arc::clone(process);
+        let is_stopping = move || process.modules.is_stopping();
+        router = vivace_profiler::add_route(add_metrics(router), is_stopping);
     }
     router
 }

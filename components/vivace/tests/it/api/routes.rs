@@ -207,3 +207,23 @@ fn a_cpu_profile_names_what_the_shards_do_and_exports_go_on() -> Result {
     }
     Err("no profile has a sample of an export".into())
 }
+
+#[test]
+fn a_shutdown_ends_a_cpu_profile_early() -> Result {
+    let server = Server::start()?;
+    let (sender, statuses) = std::sync::mpsc::channel();
+    std::thread::scope(|scope| {
+        for _ in 0..2 {
+            scope.spawn(|| {
+                let answer = server.request("GET", "/debug/pprof/profile?seconds=600", &[]);
+                let status = answer.map(|answer| answer.status);
+                sender.send(status.map_err(|error| error.to_string()))
+            });
+        }
+        // One request is refused because the other one is being recorded.
+        let refused = statuses.recv()?;
+        server.signal("TERM")?;
+        assert_eq!([refused?, statuses.recv()??], [409, 200]);
+        Ok(())
+    })
+}
