@@ -64,6 +64,8 @@ impl Sampler {
             if tenant.has_dropped(keep.id, floor) {
                 keeps.push(KeptTrace {
                     is_revised: true,
+                    // That was said of the votes in the other partition.
+                    is_first_chance: false,
                     ..*keep
                 });
             }

@@ -18,6 +18,8 @@ struct DueTrace {
     spans: u64,
     /// Before this step. None: it has no summary, because a record could not be read when the policies changed.
     phase: Option<Phase>,
+    /// Before this step too.
+    has_had_chance: bool,
     /// Of the whole trace so far.
     all_spans: u64,
     bytes_per_span: u64,
@@ -52,6 +54,7 @@ impl DueTraces {
             id: candidate.id,
             spans,
             phase,
+            has_had_chance: known.as_ref().is_none_or(|trace| trace.has_had_chance),
             all_spans: summary.spans().into(),
             bytes_per_span: summary.bytes().div_ceil(summary.spans().max(1)).into(),
             candidate: is_voted.then_some(self.candidates.len()),
@@ -220,6 +223,7 @@ impl Tenant {
             .threshold
             .map_or(0.0, |threshold| threshold.probability());
         trace.probability = trace.probability.max(probability as f32);
+        trace.has_had_chance |= verdict.threshold.is_some();
         (trace.phase, trace.voted) = (Phase::Decided, now);
     }
 
@@ -276,6 +280,7 @@ impl Tenant {
             threshold: kept.threshold,
             policy: policy as u32,
             is_revised,
+            is_first_chance: is_revised && !due.has_had_chance,
         })
     }
 }

@@ -23,7 +23,7 @@ pub struct Copier {
 pub enum Rows {
     /// Those of the step: kept traces get their threshold, and those that are only pinned weight 0.
     Due,
-    /// Some from before it: revised and newly pinned traces get weight 0.
+    /// Some from before it: revised and newly pinned traces get weight 0, but a first chance gets its threshold.
     Earlier,
 }
 
@@ -33,8 +33,9 @@ type Label<'s> = (Stamp, Option<&'s str>);
 fn labels(sampled: &Sampled, rows: Rows) -> impl Iterator<Item = (TraceId, Label<'_>)> {
     let keeps = sampled.keeps.iter().filter_map(move |keep| {
         let stamp = match rows {
-            Rows::Due => Stamp::Threshold(keep.threshold),
-            Rows::Earlier => keep.is_revised.then_some(Stamp::Weightless)?,
+            Rows::Earlier if !keep.is_revised => return None,
+            Rows::Earlier if !keep.is_first_chance => Stamp::Weightless,
+            Rows::Earlier | Rows::Due => Stamp::Threshold(keep.threshold),
         };
         Some((keep.id, (stamp, sampled.policy_of(keep))))
     });

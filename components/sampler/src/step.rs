@@ -72,8 +72,11 @@ pub struct KeptTrace {
     pub threshold: Threshold,
     /// A position in [`Sampled::policies`].
     pub policy: u32,
-    /// The trace was dropped before: its earlier spans are forwarded too, with weight 0.
+    /// The trace was dropped before: its earlier spans are forwarded too.
     pub is_revised: bool,
+    /// Of a revised trace: its probability was 0 until now, so no kept trace stands for its earlier spans. They get the threshold
+    /// instead of weight 0.
+    pub is_first_chance: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -148,6 +151,9 @@ struct SampledMessage {
     /// Earlier releases skip it, and write no `rv`.
     #[prost(fixed64, optional, tag = 10)]
     salt: Option<u64>,
+    /// The positions of the keeps that are a first chance. Earlier releases skip them, and give weight 0.
+    #[prost(uint32, repeated, tag = 11)]
+    first_chances: Vec<u32>,
 }
 
 impl Step {
@@ -286,6 +292,9 @@ impl Sampled {
             reasons: keeps()
                 .map(|keep| keep.policy << 1 | u32::from(keep.is_revised))
                 .collect(),
+            first_chances: (keeps().zip(0..))
+                .filter_map(|(keep, at)| keep.is_first_chance.then_some(at))
+                .collect(),
             pinned: self.pinned.iter().flat_map(|id| id.0).collect(),
             new_pins: self.new_pins.iter().flat_map(|id| id.0).collect(),
         }
@@ -303,9 +312,17 @@ impl Sampled {
                 threshold: Threshold::from_u64(threshold.swap_bytes())?,
                 policy: Some(reason >> 1).filter(|at| (*at as usize) < message.policies.len())?,
                 is_revised: reason & 1 != 0,
+                is_first_chance: false,
             })
         });
-        let keeps = keeps.collect::<Option<_>>();
+        let keeps: Option<Vec<_>> = keeps.collect();
+        let mut keeps =
+            keeps.ok_or_else(|| malformed("a threshold or a policy is out of range"))?;
+        for at in message.first_chances {
+            let keep = keeps.get_mut(at as usize);
+            let keep = keep.ok_or_else(|| malformed("a first chance is not among the keeps"))?;
+            keep.is_first_chance = true;
+        }
         Ok(Self {
             version: message.version,
             annotate: match message.annotate {
@@ -315,7 +332,7 @@ impl Sampled {
             },
             writes_randomness: message.writes_randomness,
             salt: message.salt,
-            keeps: keeps.ok_or_else(|| malformed("a threshold or a policy is out of range"))?,
+            keeps,
             policies: message.policies,
             pinned: trace_ids(&message.pinned)?,
             new_pins: trace_ids(&message.new_pins)?,

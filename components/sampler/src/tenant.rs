@@ -59,6 +59,8 @@ pub(crate) struct Trace {
     pub voted: u32,
     pub probability: f32,
     pub phase: Phase,
+    /// A vote has given it a probability above 0, or may have before this process started.
+    pub has_had_chance: bool,
 }
 
 impl Trace {
@@ -245,6 +247,7 @@ impl Tenant {
                 voted: 0,
                 probability: 0.0,
                 phase,
+                has_had_chance: is_done,
             };
             match self.traces.get_mut(id) {
                 None => {
@@ -260,6 +263,7 @@ impl Tenant {
                     trace.queued = old.queued;
                     if is_done {
                         (trace.voted, trace.probability) = (old.voted, old.probability);
+                        trace.has_had_chance = old.has_had_chance || old.voted == 0;
                     }
                 }
                 Some(trace) => {

@@ -87,8 +87,8 @@ fn case_05_more_traces_than_num_traces() {
     let log = Log::of(&spans);
     // The summaries take 28 MB. With 4 MiB the first span of the last trace is forgotten before its error comes.
     for (mib, is_early, first_span) in [
-        (1024, false, Weightless),
-        (32, true, Weightless),
+        (1024, false, Stamp::th("0")),
+        (32, true, Stamp::th("0")),
         (4, true, Missing),
     ] {
         let mut driver = Driver::with(

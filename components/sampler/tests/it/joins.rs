@@ -55,7 +55,9 @@ fn a_late_span_that_completes_the_tree_brings_the_trace_back() {
             _ => {}
         }
         let stamps = driver.finish().stamps(3);
-        assert_eq!(stamps, [Weightless, Stamp::th("0"), Weightless]);
+        let kept = Stamp::th("0");
+        let earlier = if event == 1 { Weightless } else { kept };
+        assert_eq!(stamps, [earlier, kept, earlier]);
     }
 }
 

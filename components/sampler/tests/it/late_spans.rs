@@ -78,9 +78,10 @@ fn new_policies_decide_waiting_traces_and_late_spans_and_leave_the_others() {
         .run_until(20_000)
         .change_policies(TENANT, Some(&usual()));
     driver.change_policies(TENANT, Some(&set_of(&[equals("team", "blue")])));
+    let kept = Stamp::th("0");
     assert_eq!(
         driver.finish().stamps(5),
-        [Weightless, Stamp::th("0"), Stamp::th("0"), Missing, Missing]
+        [kept, kept, kept, Missing, Missing]
     );
 }
 
@@ -148,9 +149,50 @@ fn a_late_error_brings_back_nothing_from_below_a_raised_floor_also_after_a_resta
         if restarts {
             driver.restart();
         }
-        assert_eq!(
-            driver.finish().stamps(3),
-            [Missing, Weightless, Stamp::th("0")]
-        );
+        let kept = Stamp::th("0");
+        let earlier = if restarts { Weightless } else { kept };
+        assert_eq!(driver.finish().stamps(3), [Missing, earlier, kept]);
     }
+}
+
+#[test]
+fn earlier_spans_get_the_weight_of_a_trace_that_had_no_chance_before() {
+    let log = Log::of(&[span(UNLUCKY, 0), span(UNLUCKY, 60_000).failed()]);
+    for crash in [None, Some(Crash::Forwarding(0)), Some(Crash::Forwarding(1))] {
+        let mut driver = Driver::new(&log, &set_of(&[errors()]));
+        driver.run_until(30_000).crash = crash;
+        assert_eq!(driver.finish().stamps(2), [Stamp::th("0"); 2]);
+    }
+}
+
+#[test]
+fn only_the_first_chance_of_a_trace_weights_its_earlier_spans() {
+    let spans = [LUCKY, UNLUCKY].map(|id| [span(id, 0), span(id, 40_000).failed()]);
+    let blue = span(UNLUCKY, 80_000).with("team", Text("blue"));
+    let spans = [spans.as_flattened(), &[blue]].concat();
+    let log = Log::of(&spans);
+    let mut driver = Driver::new(&log, &set_of(&[equals("team", "blue")]));
+    let some_errors = and(&[errors(), floor(5.0)]);
+    let set = set_of(&[equals("team", "blue"), some_errors]);
+    driver.run_until(20_000).change_policies(TENANT, Some(&set));
+    let (one_of_20, certain) = (Stamp::th("f333"), Stamp::th("0"));
+    // The lucky trace already stands for the first two spans of the other.
+    assert_eq!(
+        driver.finish().stamps(5),
+        [one_of_20, one_of_20, Weightless, Weightless, certain]
+    );
+}
+
+#[test]
+fn a_chance_from_before_a_restart_is_not_taken_for_none() {
+    let blue = span(UNLUCKY, 80_000).with("team", Text("blue"));
+    let log = Log::of(&[span(UNLUCKY, 0), span(UNLUCKY, 40_000), blue]);
+    let mut driver = Driver::new(&log, &set_of(&[floor(5.0)]));
+    let set = set_of(&[equals("team", "blue")]);
+    driver.run_until(20_000).change_policies(TENANT, Some(&set));
+    driver.restart();
+    assert_eq!(
+        driver.finish().stamps(3),
+        [Weightless, Weightless, Stamp::th("0")]
+    );
 }

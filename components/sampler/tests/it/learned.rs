@@ -141,7 +141,7 @@ fn a_late_span_that_makes_a_new_shape_brings_the_trace_back() {
     }
     let stamps = run(&spans, 1, &set_of(&[diversity(json!({}))]));
     let (kept, missing) = (Stamp::th("0"), Stamp::Missing);
-    assert_eq!(stamps, [kept, Stamp::Weightless, kept, missing, missing]);
+    assert_eq!(stamps, [kept, kept, kept, missing, missing]);
 }
 
 #[test]
@@ -178,7 +178,7 @@ fn after_many_incomplete_traces_a_new_shape_waits_and_is_kept_without_more_traff
         "{explained}"
     );
     let stamps = driver.run_until(400_000).stamps(spans.len());
-    assert_eq!(stamps[rare..], [Stamp::Weightless; 2]);
+    assert_eq!(stamps[rare..], [Stamp::th("0"); 2]);
     assert!(stored(&stamps) < 110 * 30, "{}", stored(&stamps) / 30);
     // Its step is forwarded again after a start.
     driver.forwarded.clear();

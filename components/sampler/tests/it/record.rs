@@ -30,6 +30,7 @@ fn fixture() -> Step {
         threshold: Threshold::parse(threshold).unwrap(),
         policy,
         is_revised,
+        is_first_chance: false,
     };
     let sampled = Sampled {
         version: 3,
@@ -98,6 +99,23 @@ fn format_1_with_pins_is_read_and_written() {
     assert_eq!(Step::decode(STORED), Ok(step));
 }
 
+/// First chances are one more field of format 1, which earlier releases skip.
+#[test]
+fn format_1_with_a_first_chance_is_read_and_written() {
+    let mut step = fixture();
+    step.parts[0].sampled.as_mut().unwrap().keeps[1].is_first_chance = true;
+    let stored = step.encode();
+    let field = stored.windows(3).position(|bytes| bytes == b"\x5a\x01\x01");
+    assert_eq!(stored.len(), FORMAT_1.len() + 3);
+    assert_eq!(Step::decode(&stored), Ok(step));
+    let mut damaged = stored.to_vec();
+    damaged[field.unwrap() + 2] = 2;
+    assert!(matches!(
+        Step::decode(&damaged),
+        Err(StepError::Malformed(_))
+    ));
+}
+
 #[test]
 fn a_newer_format_is_told_from_damage() {
     assert_eq!(Step::decode(b"VIVD\x02\x00"), Err(StepError::Newer(2)));
@@ -150,6 +168,7 @@ fn random_sampled(random: &mut Rng) -> Sampled {
         threshold: Threshold::from_u64(number(random) >> 8).unwrap(),
         policy: random.u32(..policies.len() as u32),
         is_revised: random.bool(),
+        is_first_chance: random.bool(),
     });
     Sampled {
         keeps: keeps.collect(),

@@ -217,7 +217,11 @@ impl World<'_> {
                 trace.step.floor,
                 if is_revised { trace.part.from } else { 0 },
             );
-            let earlier = earlier.into_iter().map(|span| (span, Stamp::Weightless));
+            let of_earlier = match trace.keep.is_some_and(|keep| keep.is_first_chance) {
+                true => stamp,
+                false => Stamp::Weightless,
+            };
+            let earlier = earlier.into_iter().map(|span| (span, of_earlier));
             for (span, stamp) in trace.spans.iter().map(|span| (*span, stamp)).chain(earlier) {
                 expected.entry(span).or_insert(stamp);
             }

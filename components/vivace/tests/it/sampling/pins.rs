@@ -113,7 +113,7 @@ fn a_structural_condition_joins_requests_and_late_spans() -> Result {
     send(port, "", &[slow_root(3)])?;
     wait_for_stored(&server, "", 6)?;
     assert_eq!(states(&server, "", 4)?, ["ot=th:0"; 2]);
-    assert_eq!(states(&server, "", 3)?, [WEIGHTLESS, "ot=th:0"]);
+    assert_eq!(states(&server, "", 3)?, ["ot=th:0"; 2]);
     Ok(())
 }
 

@@ -126,7 +126,7 @@ fn a_late_error_brings_its_trace_back_after_the_policies_have_changed() -> Resul
         Ok(server.metric("at_input_spans_total{tenant=\"single-tenant\"}")? == Some(5.0))
     })?;
     wait_for_stored(&server, "", 2)?;
-    assert_eq!(states(&server, "", 1)?, ["vivace=w:0", "ot=th:0"]);
+    assert_eq!(states(&server, "", 1)?, ["ot=th:0", "ot=th:0"]);
     assert_eq!(decision(&server, "", 2)?["decision"], "drop");
     Ok(())
 }
