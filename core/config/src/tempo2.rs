@@ -1,4 +1,4 @@
-//! The sections of Tempo 2 that charts and packages still write. Keys with a successor set it, the others are ignored; each gets a warning.
+//! The sections and keys of Tempo 2 that charts and packages still write. Keys with a successor set it, the others are ignored; each gets a warning.
 
 use crate::field::Reader;
 use crate::removed::{moved_to, removed};
@@ -11,6 +11,7 @@ const SECTIONS: &[&[&str]] = &[
     &["metrics_generator", "processor", "local_blocks"],
     &["metrics_generator", "traces_query_storage"],
     &["metrics_generator", "traces_storage"],
+    &["storage", "trace", "wal", "version"],
 ];
 
 /// The file without those sections, and with their values under today's keys.

@@ -196,12 +196,13 @@ fn notes_are_about_what_the_overlay_does() -> Result<(), String> {
 }
 
 #[test]
-fn local_blocks_and_the_ingester_client_are_warnings() -> Result<(), String> {
+fn local_blocks_the_ingester_client_and_the_wal_version_are_warnings() -> Result<(), String> {
     let local_blocks = "metrics_generator: {processor: {local_blocks: {flush_to_storage: true}}}";
     for text in [
         local_blocks,
         &format!("overrides: {{defaults: {{{local_blocks}}}}}"),
         "ingester_client: {remote_timeout: 5s}",
+        "storage: {trace: {wal: {version: vParquet4}}}",
     ] {
         let warnings = load(None, &[text], &[])?.warnings;
         assert!(warnings[0].explain.contains("removed in Tempo 3"), "{text}");
