@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use serde_json::json;
 use vivace_model::SpanBatch;
 use vivace_sampling::{OttlContext, PolicySet, Rules, ottl_condition};
-use vivace_traceql::{Field, Query, Selector, parse, tag_filter, validate};
+use vivace_traceql::{Field, Query, Selector, parse, tag_filter, validate, without_lists};
 
 use crate::random::Random;
 use crate::{Corpus, literals};
@@ -25,7 +25,11 @@ pub fn traceql(input: &[u8]) {
     let _ = tag_filter(&text, 10);
     match parse(&text) {
         Ok(query) => {
-            let canonical = query.to_string();
+            let (canonical, rewritten) = (query.to_string(), without_lists(&text));
+            // The parentheses of a rewritten text may exceed a limit.
+            if let Ok(again) = parse(&rewritten) {
+                assert_eq!(again.to_string(), canonical, "{rewritten}");
+            }
             if validate(&query).is_ok() && can_be_written(&query) {
                 let again = parse(&canonical);
                 let again = again.unwrap_or_else(|error| panic!("{canonical}: {error}"));
@@ -65,7 +69,12 @@ pub fn ottl(input: &[u8]) {
 pub fn traceql_corpus(_: u64) -> Corpus {
     let lines = include_str!("../../../core/traceql/tests/corpus.yaml").lines();
     let queries = lines.filter(|line| line.contains("- q: "));
-    queries.flat_map(literals).map(String::into_bytes).collect()
+    let lists = include_str!("../../../core/traceql/tests/it/lists.rs");
+    let lists = literals(lists)
+        .into_iter()
+        .map(|text| format!("{{ {text} }}"));
+    let texts = queries.flat_map(literals).chain(lists);
+    texts.map(String::into_bytes).collect()
 }
 
 pub fn ottl_corpus(_: u64) -> Corpus {

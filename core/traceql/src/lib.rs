@@ -8,6 +8,8 @@ pub mod hints;
 pub mod ids;
 mod lexer;
 pub mod limits;
+mod list;
+mod never;
 mod parse;
 mod query;
 pub mod regex;
@@ -26,6 +28,8 @@ pub use ast::{
 };
 pub use error::ParseError;
 pub use hints::{ComparedFields, Exemplars, Hints, Sample};
+pub use list::without_lists;
+pub use never::NeverMatches;
 pub use parse::parse;
 pub use query::reads_tree;
 pub use selector::{AccessFilter, AllowedAttribute, LabelRules, Selector, SelectorError};

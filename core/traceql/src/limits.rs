@@ -12,6 +12,12 @@ pub const MAX_LEFT_CHAIN: usize = 64;
 /// Parentheses open at once. They cost no stack; canonical texts of long chains have thousands.
 pub const MAX_OPEN_PARENTHESES: usize = 50_000;
 
+/// Values of one list behind `in`.
+pub const MAX_LIST_VALUES: usize = 10_000;
+
+/// Bytes of all lists of a query when they are written as comparisons, as jobs carry them. Each comparison repeats the field.
+pub const MAX_LIST_TEXT_BYTES: usize = 768 << 10;
+
 /// Characters of a token that an error repeats.
 pub const MAX_ERROR_TOKEN_CHARS: usize = 40;
 

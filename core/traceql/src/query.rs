@@ -60,7 +60,7 @@ impl SpansetExpr {
 }
 
 impl Expr {
-    fn is_trivially_false(&self) -> bool {
+    pub(crate) fn is_trivially_false(&self) -> bool {
         match self {
             Self::Static(value) => *value == Static::Bool(false),
             Self::Binary { op, left, right } => match op {

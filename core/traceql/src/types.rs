@@ -86,7 +86,7 @@ impl Type {
         self.is_numeric() || self == Self::Unknown
     }
 
-    fn matches(self, other: Self) -> bool {
+    pub(crate) fn matches(self, other: Self) -> bool {
         self == other
             || [self, other]
                 .iter()

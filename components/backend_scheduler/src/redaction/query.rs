@@ -2,6 +2,7 @@
 
 use vivace_traceql::{
     BinaryOp, Body, Compare, Element, Expr, Field, Intrinsic, Scope, SpansetExpr, parse,
+    without_lists,
 };
 
 /// Who accepts a redaction query.
@@ -22,7 +23,11 @@ pub(crate) fn check(text: &str) -> Result<QueryForm, String> {
     };
     match pipeline.elements.as_slice() {
         [Element::Spanset(SpansetExpr::Filter(filter))] if query.hints.is_empty() => {
-            check_filter(filter)
+            let form = check_filter(filter)?;
+            match without_lists(text) == text {
+                true => Ok(form),
+                false => Ok(QueryForm::Extended),
+            }
         }
         _ => Err(only("one spanset, without a pipeline or hints")),
     }
@@ -80,5 +85,20 @@ fn check_field(field: &Field) -> Result<QueryForm, String> {
         _ => Err(only(
             "name, statusMessage, event:name and attributes with the scope span., resource. or event.",
         )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_list_is_not_sent_to_workers() {
+        let form = check("{ span.a = 1 || span.a = 2 }");
+        assert_eq!(form, Ok(QueryForm::Portable));
+        assert_eq!(check("{ span.a in (1, 2) }"), Ok(QueryForm::Extended));
+        for text in ["{ span.a not in (1) }", "{ span.a in () }"] {
+            assert!(check(text).is_err(), "{text}");
+        }
     }
 }

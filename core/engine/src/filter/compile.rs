@@ -187,7 +187,7 @@ impl Compiler {
             }
         }
         if op == BinaryOp::And {
-            return Ok(Node::And(parts));
+            return Ok(Node::And(none_of(parts)));
         }
         let mut parts = one_of(parts);
         Ok(match parts.len() {
@@ -255,6 +255,29 @@ fn one_of(parts: Vec<Node>) -> Vec<Node> {
         kept.insert(0, Node::Compare(field, Test { op, literal }));
     }
     kept
+}
+
+/// Inequalities of one field with texts that follow each other, as those of `not in`, become one look into a set.
+fn none_of(mut parts: Vec<Node>) -> Vec<Node> {
+    parts.dedup_by(|next, kept| {
+        let (Node::Compare(field, test), Node::Compare(known, all)) = (&*next, kept) else {
+            return false;
+        };
+        let (Compare::NotEqual, Compare::NotEqual, Literal::Text(text), true) =
+            (test.op, all.op, &test.literal, field == known)
+        else {
+            return false;
+        };
+        if let Literal::Text(first) = &all.literal {
+            all.literal = Literal::Texts(Arc::new(HashSet::from([first.clone()])));
+        }
+        let Literal::Texts(texts) = &mut all.literal else {
+            return false;
+        };
+        Arc::make_mut(texts).insert(text.clone());
+        true
+    });
+    parts
 }
 
 impl Node {

@@ -30,7 +30,7 @@ pub enum Literal {
     /// What of all numbers passes; durations are nanoseconds.
     Numbers(Numbers),
     Text(Arc<str>),
-    /// Equal to any of them.
+    /// Equal to any of them, or to none.
     Texts(Arc<HashSet<Arc<str>>>),
     Bool(bool),
     Status(Status),

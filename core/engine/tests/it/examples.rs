@@ -184,6 +184,31 @@ fn appendix_c() -> Data {
 }
 
 #[test]
+fn lists_and_traces_that_lack_a_span() {
+    let data = appendix_c();
+    for (query, expected) in [
+        ("{ name in (A|C|E) }", "A C"),
+        ("{ name not in (A|C|E) }", "B D"),
+        ("{ !(name not in (A|C|E)) }", "A C"),
+        ("{ name not in (A|B) && name != `D` && name != `A` }", "C"),
+        ("{ kind not in (server, client) }", "D"),
+        ("{ .http.status in (200.0, 404) }", "C"),
+        ("{ .http.status not in (200, 404) }", "A"),
+        ("{ .http.status not in (200, `200`) }", "A"),
+        ("{ .http.status not in (`200`, `404`) }", ""),
+        ("{ .http.status not in () }", "A C"),
+        ("{ .tags in (y, z) }", "C"),
+        ("{ .tags not in (y, z) }", ""),
+        ("{ .tags not in (v, z) }", "C"),
+        ("{ name = `E` } !<< { nestedSetParent < 0 }", "A"),
+        ("{ name = `D` } !<< { nestedSetParent < 0 }", ""),
+        ("{ name = `A` } !<< { nestedSetParent < 0 }", "A"),
+    ] {
+        matches(&data, query, expected);
+    }
+}
+
+#[test]
 fn appendix_c_of_the_specification() {
     let data = appendix_c();
     for (query, expected) in [

@@ -1,5 +1,6 @@
 //! Text → tokens (traceql.md §1).
 
+mod list;
 pub mod name;
 pub mod number;
 pub mod string;
@@ -54,6 +55,11 @@ impl<'a> Lexer<'a> {
 
     pub fn text(&self) -> &'a str {
         self.text
+    }
+
+    /// The byte behind what has been read.
+    pub fn position(&self) -> usize {
+        self.at
     }
 
     pub fn error(&self, at: usize, message: impl Into<String>) -> ParseError {

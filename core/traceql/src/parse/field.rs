@@ -7,6 +7,7 @@ use crate::error::ParseError;
 use crate::fold;
 use crate::lexer::Token;
 use crate::limits::{MAX_OPEN_PARENTHESES, MAX_REGEX_STATES};
+use crate::list::List;
 use crate::regex::Pattern;
 
 /// What waits for its right operand.
@@ -112,19 +113,31 @@ impl Parser<'_> {
                     }
                 }
                 _ => {
-                    let expr = match self.optional_static()? {
-                        Some(value) => Expr::Static(value),
+                    let operand = match self.optional_static()? {
+                        Some(value) => self.leaf(Expr::Static(value), at)?,
                         None => match self.optional_field()? {
-                            Some(field) => Expr::Field(field),
+                            Some(field) => self.field_or_list(field, at)?,
                             None => return Err(self.no_operand(
                                 "an attribute (`.x`, `span.x`, …), an intrinsic, a literal or `(`",
                             )),
                         },
                     };
-                    stacks.operands.push(self.leaf(expr, at)?);
+                    stacks.operands.push(operand);
                     return Ok(());
                 }
             }
+        }
+    }
+
+    /// A field that was just read from `at` on, with its list if it has one: together they are one operand.
+    fn field_or_list(&mut self, field: Field, at: usize) -> Result<Growing<Expr>, ParseError> {
+        let subject = (&field, &self.lexer.text()[at..self.read]);
+        match List::read(&mut self.lexer, &self.token, subject, &mut self.list_bytes)? {
+            Some(list) => {
+                self.advance()?;
+                list.tree(&field, operation).map_err(self.too_deep(at))
+            }
+            None => self.leaf(Expr::Field(field), at),
         }
     }
 
@@ -300,19 +313,23 @@ impl Parser<'_> {
             BinaryOp::Or => Logic::Or,
             _ => {
                 let depth = 1 + left.depth().max(right.depth());
-                let (mut left, mut right) = (left.finish(), right.finish());
-                if let BinaryOp::Compare(compare) = op {
-                    strip_trace_id(compare, &mut left, &mut right);
-                }
-                let expr = Expr::Binary {
-                    op,
-                    left: Box::new(left),
-                    right: Box::new(right),
-                };
+                let expr = operation(op, left.finish(), right.finish());
                 return Growing::new(expr, depth).map_err(self.too_deep(at));
             }
         };
         Growing::join(logic, left, right).map_err(self.too_deep(at))
+    }
+}
+
+/// A comparison or arithmetic.
+fn operation(op: BinaryOp, mut left: Expr, mut right: Expr) -> Expr {
+    if let BinaryOp::Compare(compare) = op {
+        strip_trace_id(compare, &mut left, &mut right);
+    }
+    Expr::Binary {
+        op,
+        left: Box::new(left),
+        right: Box::new(right),
     }
 }
 

@@ -62,6 +62,10 @@ struct Parser<'a> {
     end: usize,
     /// Of regular expressions that were run to fold a constant.
     regex_states: u64,
+    /// Of the lists so far, written as comparisons.
+    list_bytes: usize,
+    /// The end of the token before the one ahead.
+    read: usize,
 }
 
 impl<'a> Parser<'a> {
@@ -83,12 +87,15 @@ impl<'a> Parser<'a> {
             start,
             end,
             regex_states: 0,
+            list_bytes: 0,
+            read: 0,
         })
     }
 
     /// Goes on; gives the token that was ahead.
     fn advance(&mut self) -> Result<Token<'a>, ParseError> {
         let Lexed { token, start, end } = self.lexer.next()?;
+        self.read = self.end;
         self.start = start;
         self.end = end;
         Ok(std::mem::replace(&mut self.token, token))
@@ -136,6 +143,10 @@ impl<'a> Parser<'a> {
     fn refused(&self, message: String, expected: &str) -> ParseError {
         let found = match self.token {
             Token::End => "the query ends here".to_owned(),
+            Token::Word(word) if ["in", "not"].contains(&&*word.to_ascii_lowercase()) => {
+                "`in` and `not in` are written in lower case, directly after a field in a filter"
+                    .to_owned()
+            }
             Token::Word(word) if !words::is_keyword(word) => {
                 let suggestion = match words::nearest(word) {
                     _ if words::scoped_intrinsic("span", word).is_some() => {

@@ -6,7 +6,7 @@ mod repair;
 use thiserror::Error;
 
 use crate::ast::{Compare, Element, Field, Query, SpansetExpr, Static};
-use crate::{parse, validate};
+use crate::{parse, validate, without_lists};
 
 /// What the spans must have whose tags or values are asked for.
 #[derive(Clone, Debug, PartialEq)]
@@ -52,7 +52,8 @@ pub fn tag_filter(text: &str, limit: usize) -> Result<TagFilter, TooManyGroups> 
     if let Some(query) = valid(text) {
         return of_query(&query, limit);
     }
-    match repair::repair(text).and_then(|text| valid(&text)) {
+    // The values of a list need not be tokens, which a repair goes by.
+    match repair::repair(&without_lists(text)).and_then(|text| valid(&text)) {
         Some(query) => of_query(&query, limit),
         None => Ok(TagFilter::All),
     }

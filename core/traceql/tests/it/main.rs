@@ -4,6 +4,8 @@ mod corpus;
 mod hints;
 mod language;
 mod limits;
+mod lists;
+mod never;
 mod random;
 mod regex;
 mod selector;

@@ -12,7 +12,7 @@ use vivace_engine::{AnswerOptions, Order, SortPosition};
 use vivace_model::TraceId;
 use vivace_query_metrics::MetricsRequest;
 use vivace_traceql::wire::{Damage, FieldForm};
-use vivace_traceql::{AccessFilter, reads_tree};
+use vivace_traceql::{AccessFilter, reads_tree, without_lists};
 
 use super::{WireError, encode, form_of};
 use crate::internal::{
@@ -169,6 +169,11 @@ impl QuestionForm {
     }
 }
 
+/// The text of a query as every release reads it. One that does not know lists would refuse them, or ignore them in a tag filter.
+fn portable(query: &str) -> String {
+    without_lists(query).into_owned()
+}
+
 impl From<&Question> for QuestionForm {
     fn from(question: &Question) -> Self {
         match question {
@@ -179,7 +184,7 @@ impl From<&Question> for QuestionForm {
                     order: order @ (Order::Any | Order::Newest),
                     from: None,
                 } => Self::Search {
-                    query: search.query.to_string(),
+                    query: portable(&search.query),
                     start: *search.window.start(),
                     end: *search.window.end(),
                     spans_per_set,
@@ -192,7 +197,7 @@ impl From<&Question> for QuestionForm {
                     order,
                     from,
                 } => Self::Ordered {
-                    query: search.query.to_string(),
+                    query: portable(&search.query),
                     start: *search.window.start(),
                     end: *search.window.end(),
                     spans_per_set,
@@ -202,7 +207,7 @@ impl From<&Question> for QuestionForm {
                 },
             },
             Question::Metrics(metrics) => Self::Metrics {
-                query: metrics.query.to_string(),
+                query: portable(&metrics.query),
                 start: metrics.request.start,
                 end: metrics.request.end,
                 step: metrics.request.step,
@@ -213,13 +218,8 @@ impl From<&Question> for QuestionForm {
             },
             Question::Causes(causes) => {
                 let selections = std::iter::once(&causes.traces).chain(&causes.except);
-                let selections = selections.map(|one| {
-                    (
-                        one.query.to_string(),
-                        *one.window.start(),
-                        *one.window.end(),
-                    )
-                });
+                let selections = selections
+                    .map(|one| (portable(&one.query), *one.window.start(), *one.window.end()));
                 let (selections, settled, sample_rate) =
                     (selections.collect(), causes.settled, causes.sample.rate);
                 let options = Box::new(SummaryOptions {
@@ -261,7 +261,7 @@ impl From<&Question> for QuestionForm {
                     }
                     WantedTags::Values(field) => TagsForm::Values(field.into()),
                 },
-                filter: tags.filter.as_ref().map(|filter| filter.to_string()),
+                filter: tags.filter.as_deref().map(portable),
                 start: *tags.window.start(),
                 end: *tags.window.end(),
                 max_bytes: tags.max_bytes,

@@ -10,7 +10,7 @@ use vivace_query_metrics::{MetricsPlan, Outcome};
 
 use self::examples::{batch, jobs, partials, plan_of};
 use super::*;
-use crate::internal::JobOutput;
+use crate::internal::{JobOutput, Question};
 
 /// A job that was taken apart and put together again.
 fn sent((job, source): &(QueryJob, Source)) -> (QueryJob, Source) {
@@ -69,6 +69,27 @@ fn messages_of_every_version_are_read() {
                 _ => assert_eq!(encode_partial(&read), encode_partial(&partial), "{name}"),
             }
         }
+    }
+}
+
+#[test]
+fn jobs_carry_lists_as_comparisons() {
+    for (name, (job, source)) in jobs(&batch()) {
+        let with_query = |text: &str| {
+            let mut job = job.clone();
+            match &mut job.question {
+                Question::Search(search) => search.query = text.into(),
+                Question::Metrics(metrics) => metrics.query = text.into(),
+                Question::Tags(tags) => tags.filter = Some(text.into()),
+                Question::Causes(causes) => causes.traces.query = text.into(),
+            }
+            encode_job(&job, &source).unwrap()
+        };
+        assert_eq!(
+            with_query("{ .a in (1|2) }"),
+            with_query("{ ((.a = 1) || (.a = 2)) }"),
+            "{name}"
+        );
     }
 }
 
