@@ -91,3 +91,14 @@ pub const RPC_STATUS: [&str; 4] = [
     "rpc.grpc.status_code",
     "rpc.connect_rpc.error_code",
 ];
+/// A database's own code, such as `23505` or `ORA-00060`.
+pub const DATABASE_STATUS: [&str; 1] = ["db.response.status_code"];
+
+/// The type and the message of an exception, in an event.
+pub const EXCEPTION_EVENT: [&str; 2] = ["exception.type", "exception.message"];
+/// The same in a log of OpenTracing. Other logs have a `message` too, so it counts only beside the type.
+pub const OPENTRACING_ERROR_EVENT: [&str; 2] = ["error.kind", "message"];
+/// The type of an error, on the span itself.
+pub const ERROR_TYPE: [&str; 2] = ["exception.type", "error.type"];
+/// The message of an error, on the span itself.
+pub const ERROR_MESSAGE: [&str; 2] = ["exception.message", "error.message"];

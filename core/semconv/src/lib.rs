@@ -1,5 +1,7 @@
 //! What a span means, by the old and the current semantic conventions of OpenTelemetry; see README.md.
 
+pub mod bookkeeping;
+pub mod error;
 pub mod keys;
 mod peer;
 mod status;

@@ -1,5 +1,6 @@
 //! Generates the explorer's table, and fails while that differs.
 
+use crate::bookkeeping::BOOKKEEPING_NAMES;
 use crate::keys::*;
 use crate::{
     CONNECT_NAMES, POOL_WAIT_PATTERNS, RECEIVE_OPERATIONS, RESPONSE_WRITER_ATTRIBUTE,
@@ -43,6 +44,12 @@ fn the_explorer_has_the_same_table() {
         MESSAGING_OPERATION,
         HTTP_STATUS,
         RPC_STATUS,
+        DATABASE_STATUS,
+        EXCEPTION_EVENT,
+        OPENTRACING_ERROR_EVENT,
+        ERROR_TYPE,
+        ERROR_MESSAGE,
+        BOOKKEEPING_NAMES,
         RECEIVE_OPERATIONS,
         DATABASE_STATEMENT,
         RESPONSE_WRITER_NAMES,

@@ -1,14 +1,21 @@
-// The status codes of HTTP and RPC.
-import { HTTP_STATUS, RPC_STATUS } from './table'
+// The status codes of RPC, databases and HTTP.
+import { DATABASE_STATUS, HTTP_STATUS, RPC_STATUS } from './table'
 
-export const STATUS_CODES: string[] = [...HTTP_STATUS, ...RPC_STATUS]
+/** In order of precedence: an RPC fails with HTTP 200. */
+export const STATUS_CODES: string[] = [...RPC_STATUS, ...DATABASE_STATUS, ...HTTP_STATUS]
+
+const PROTOCOLS: [part: string, protocol: string][] = [
+  ['grpc', 'gRPC status'],
+  ['rpc', 'RPC status'],
+  ['db.', 'code'],
+]
 
 /** `HTTP 503`, `gRPC status 14`. The key may have a scope. */
 export const codeText = (key: string, code: string): string =>
-  `${key.includes('grpc') ? 'gRPC status' : key.includes('rpc') ? 'RPC status' : 'HTTP'} ${code}`
+  `${PROTOCOLS.find(([part]) => key.includes(part))?.[1] ?? 'HTTP'} ${code}`
 
-/** The code of a span, or nothing. An RPC fails with HTTP 200, so its own code comes first. */
+/** The code of a span, or nothing. */
 export function codeOf(valueOf: (key: string) => string | undefined): string {
-  const key = RPC_STATUS.find(valueOf) ?? HTTP_STATUS.find(valueOf)
+  const key = STATUS_CODES.find(valueOf)
   return key ? codeText(key, valueOf(key) ?? '') : ''
 }

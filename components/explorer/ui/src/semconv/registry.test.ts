@@ -4,6 +4,8 @@ import { expect, test } from 'vitest'
 import * as table from './table'
 
 const {
+  BOOKKEEPING_NAMES: _bookkeeping,
+  OPENTRACING_ERROR_EVENT: _ofOpenTracing,
   CONNECT_NAMES: _connects,
   POOL_WAIT_PATTERNS: _waits,
   RECEIVE_OPERATIONS: _operations,
@@ -31,9 +33,11 @@ const registry = new Map(
 /** Former names that are not read, with the reason. */
 const LEFT_OUT: Record<string, string> = {
   'db.connection_string': 'may have credentials',
+  'db.cosmosdb.status_code': 'is the status of HTTP',
   'db.elasticsearch.cluster.name': 'comes with a host',
   'db.redis.database_index': 'is only a number',
   'db.sql.table': 'is no statement',
+  'error.message': 'has a successor only for feature flags',
   'http.host': 'only causes read it',
   'http.server_name': 'is of server spans',
   'net.host.name': 'is of server spans',

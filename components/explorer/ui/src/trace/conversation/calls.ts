@@ -1,11 +1,13 @@
 // The calls to language models in a trace, with their messages. Prompts that a later one repeats are not downloaded.
+import { errorOf, errorText } from '../../semconv/error'
+import { ERROR_MESSAGE, ERROR_TYPE } from '../../semconv/table'
 import type { Attribute, SpanDetails } from '../model'
 import { utf8Length } from '../outline/api'
 import { modelFacts, readConversation, type Message } from '../panel/gen-ai'
 import { truncation, type Limit, type Limits } from '../panel/truncation'
 import type { Usage } from './attributes'
 
-export const FAILURE_KEYS = ['exception.message', 'exception.type', 'error.type']
+export const FAILURE_KEYS: string[] = [...ERROR_TYPE, ...ERROR_MESSAGE]
 
 export interface CallSpan {
   /** Names the span to its source. */
@@ -34,15 +36,9 @@ export interface Work {
   note: string
 }
 
-export function failureOf({
-  statusMessage,
-  attributes,
-  events,
-}: Pick<SpanDetails, 'attributes' | 'events'> & { statusMessage?: string }): string {
-  const all = [...events.flatMap((event) => event.attributes), ...attributes]
-  const values = FAILURE_KEYS.map((wanted) => all.find(({ key }) => key === wanted)?.value)
-  return statusMessage || (values.find(Boolean) ?? '')
-}
+export const failureOf = (
+  span: Pick<SpanDetails, 'attributes' | 'events'> & { statusMessage?: string },
+): string => errorText(errorOf({ ...span, statusMessage: span.statusMessage ?? '' }))
 
 export interface Call extends CallSpan {
   facts: string[]

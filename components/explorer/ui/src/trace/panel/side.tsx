@@ -4,7 +4,7 @@ import { useEffect, useMemo, useRef } from 'preact/hooks'
 import { count, duration, shortened, timestamp } from '../../format'
 import { CopyButton, serviceClass, Toggle } from '../../parts/common'
 import { Icon } from '../../parts/icon'
-import { codeOf } from '../../semconv/codes'
+import { errorOf, errorText } from '../../semconv/error'
 import { settings } from '../../server'
 import { around, ServiceLink, serviceName } from '../../service/link'
 import { attributeLimits } from '../../tenants'
@@ -124,22 +124,14 @@ function Contents({ details, display }: { details: SpanDetails; display: Display
   )
 }
 
-/** The type and message of the span's first exception; empty without one. */
-function exceptionOf({ events }: SpanDetails): string {
-  const attributes = events.find(({ name }) => name === 'exception')?.attributes ?? []
-  const parts = ['exception.type', 'exception.message'].map(
-    (name) => attributes.find(({ key }) => key === name)?.value,
-  )
-  return shortened(parts.filter(Boolean).join(': '))
-}
-
 function failureOf(details: SpanDetails): string {
-  const code = codeOf((name) => details.attributes.find(({ key }) => key === name)?.value)
-  return (
-    details.statusMessage ||
-    exceptionOf(details) ||
-    (code ? `Failed with ${code}` : 'Failed, without a message')
-  )
+  const error = errorOf(details)
+  const text = shortened(errorText(error))
+  const status = details.statusMessage
+  // A status message may be longer than what is shown of an exception, or say something else.
+  if (status && status.includes(error.message)) return status.includes(error.type) ? status : `${error.type}: ${status}`
+  if (status) return `${text} (${status})`
+  return text || (error.code ? `Failed with ${error.code}` : 'Failed, without a message')
 }
 
 function Span(props: { state: TraceState; trace: TraceData; details: SpanDetails; display: Display }): VNode {
