@@ -9,6 +9,7 @@ use vivace_protocol::tempopb::{
 };
 use vivace_shards::breathe;
 use vivace_shards::http::Response;
+use vivace_traceql::NeverMatches;
 
 use crate::accept::{Form, form};
 use crate::answer::Encoded;
@@ -61,7 +62,8 @@ impl Api {
                     Some(_) => self.page(query, &plan, None).await?,
                     None => self.search(query, &plan).await?.finish().await?,
                 };
-                let (status, message) = self.search_status(question, form, &progress.gaps)?;
+                let (status, message) =
+                    self.search_status(question, form, &progress.gaps, plan.never_matches)?;
                 let message = SearchResponse {
                     status,
                     message,
@@ -87,11 +89,14 @@ impl Api {
         question: &Question,
         form: Form,
         gaps: &Gaps,
+        never_matches: Option<NeverMatches>,
     ) -> Result<(i32, String), QueryError> {
         let is_strict = self.queries()?.config.search.omits_status || question.is_from_grafana();
-        Ok(match form == Form::Json && is_strict {
-            true => partial::status(&Gaps::default()),
-            false => partial::status(gaps),
+        Ok(match form {
+            Form::Json if is_strict => partial::status(&Gaps::default()),
+            // It may be Tempo's client, which would fail on a complete result for the sake of a remark.
+            Form::Json if question.is_from_go_client() => partial::status(gaps),
+            _ => partial::search_status(gaps, never_matches),
         })
     }
 
@@ -184,7 +189,7 @@ impl Api {
                 run.advance(None).await?;
                 let (progress, found) = (run.progress(), known(&plan, run.into_answer().await));
 
-                let status = self.search_status(question, form, &progress.gaps)?;
+                let status = self.search_status(question, form, &progress.gaps, None)?;
                 let (content_type, body) = tags(
                     &plan,
                     of,

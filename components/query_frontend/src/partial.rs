@@ -10,6 +10,7 @@ use vivace_protocol::tempopb::PartialStatus;
 use vivace_shards::http::Response;
 use vivace_shards::metrics::counter_vec;
 use vivace_shards::time::unix_nanos;
+use vivace_traceql::NeverMatches;
 
 use crate::config::nanos;
 use crate::source::TraceSourceError;
@@ -63,6 +64,16 @@ pub(crate) fn status(gaps: &Gaps) -> (i32, String) {
     match gaps.is_empty() {
         true => (PartialStatus::Complete as i32, String::new()),
         false => (PartialStatus::Partial as i32, gaps.to_string()),
+    }
+}
+
+/// The same for a search, whose message may have to say why the query can never match.
+pub(crate) fn search_status(gaps: &Gaps, never_matches: Option<NeverMatches>) -> (i32, String) {
+    let (status, message) = status(gaps);
+    match never_matches {
+        None => (status, message),
+        Some(why) if message.is_empty() => (status, why.to_string()),
+        Some(why) => (status, format!("{message}; {why}")),
     }
 }
 

@@ -22,10 +22,14 @@ impl Question {
     /// Returns all that the response depends on, beside the callers.
     pub fn response_key(&self, endpoint: &str) -> String {
         let accept = self.request.header("accept");
-        format!(
-            "{:?}",
-            (endpoint, &self.pairs, accept, self.is_from_grafana())
-        )
+        let client = (self.is_from_grafana(), self.is_from_go_client());
+        format!("{:?}", (endpoint, &self.pairs, accept, client))
+    }
+
+    /// Whether the request has the default `User-Agent` of Go's HTTP client.
+    pub fn is_from_go_client(&self) -> bool {
+        let agent = self.request.header("user-agent").unwrap_or_default();
+        agent.starts_with("Go-http-client/")
     }
 
     /// Grafana's data source plugin sets no `User-Agent` itself, but passes on the headers that Grafana gives it.

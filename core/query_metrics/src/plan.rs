@@ -3,7 +3,7 @@
 use thiserror::Error;
 use vivace_traceql::{
     Body, Compare, Exemplars, Field, Hints, MathOp, MetricsExpr, MetricsFunction, MetricsQuery,
-    Query, SecondStage, Static,
+    NeverMatches, Query, SecondStage, Static,
 };
 
 use crate::accumulate::Room;
@@ -82,6 +82,7 @@ pub struct MetricsPlan {
     exemplars: u32,
     sampling: Sampling,
     job_bytes: Option<u64>,
+    pub(crate) never_matches: Option<NeverMatches>,
 }
 
 /// Returns whether a query is a `compare`. Clients add up its samples, so its range is not widened to whole steps.
@@ -149,6 +150,7 @@ impl MetricsPlan {
             root,
             request,
             counted_after: start,
+            never_matches: query.never_matches(),
             exemplars,
         })
     }

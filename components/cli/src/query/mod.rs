@@ -117,6 +117,9 @@ impl Query {
         if response.traces.len() >= options.limit as usize {
             tell("note: more traces may match; raise --limit");
         }
+        if response.status != PartialStatus::Partial as i32 && !response.message.is_empty() {
+            tell(&format!("note: {}", response.message));
+        }
         Ok(exit_code(response.status, &response.message))
     }
 

@@ -71,9 +71,9 @@ fn completeness(outcome: &Outcome, progress: &Progress) -> (i32, String) {
         Some(why) if gaps.is_empty() => (PartialStatus::Partial as i32, why.clone()),
         Some(why) => (PartialStatus::Partial as i32, format!("{why}; {gaps}")),
     };
-    match &outcome.lowered {
+    match &outcome.remark {
         None => (status, message),
-        Some(lowered) if message.is_empty() => (status, lowered.clone()),
-        Some(lowered) => (status, format!("{message}; {lowered}")),
+        Some(remark) if message.is_empty() => (status, remark.clone()),
+        Some(remark) => (status, format!("{message}; {remark}")),
     }
 }

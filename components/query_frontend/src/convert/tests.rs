@@ -95,7 +95,7 @@ fn series_of_metrics_queries() {
         value: 2.0,
     };
     let outcome = Outcome {
-        lowered: None,
+        remark: None,
         series: vec![series(vec![sample]), series(Vec::new())],
         partial: Some("cut".into()),
     };

@@ -2,7 +2,7 @@
 
 use vivace_engine::{AnswerOptions, Order, SortPosition};
 use vivace_protocol::internal::SearchQuestion;
-use vivace_traceql::{Body, MetricsExpr, Query, parse, validate};
+use vivace_traceql::{Body, MetricsExpr, NeverMatches, Query, parse, validate};
 
 use super::cursor::{self, Cursor};
 use super::numbers::{go_duration, uint_param};
@@ -39,6 +39,8 @@ pub struct SearchPlan {
     pub math: bool,
     /// Nothing can match, so nothing is read.
     pub empty: bool,
+    /// Why the TraceQL query can never match, which the response says.
+    pub never_matches: Option<NeverMatches>,
     /// Traces are wanted in the order of the options, page by page.
     pub page: Option<Page>,
 }
@@ -202,6 +204,7 @@ pub fn plan_search(
         legacy,
         math: query.search_pipeline().is_none(),
         empty: is_constant_false(&query),
+        never_matches: query.never_matches().filter(|_| !legacy),
         page: (order != Order::Any).then(|| Page {
             has_cursor: asked.is_some(),
             after: raw.cursor.map(|cursor| cursor.after),

@@ -17,6 +17,7 @@ use vivace_shards::breathe;
 use vivace_shards::grpc::Sender;
 use vivace_shards::memory::{Kind, charge};
 use vivace_shards::time::Instant;
+use vivace_traceql::NeverMatches;
 
 use super::packets::{encode_list, split, split_by};
 use super::series::{Sent, only_grows};
@@ -92,7 +93,7 @@ impl Api {
             }
             told.set(completed);
             let traces = self.traces(callers, &news, plan.legacy).await;
-            let packets = self.search_packets(traces, &progress).await;
+            let packets = self.search_packets(traces, &progress, None).await;
             for trace in news {
                 let bytes = memory.borrow().bytes() + trace.1.memory_bytes() as u64;
                 memory.borrow_mut().resize(bytes);
@@ -120,7 +121,8 @@ impl Api {
             let traces = self.traces(callers, &page.traces, plan.legacy).await;
             discard(page.traces).await;
             Ok(Encoded::messages(
-                self.search_packets(traces, &progress).await,
+                self.search_packets(traces, &progress, plan.never_matches)
+                    .await,
                 page.charge,
                 progress,
             ))
@@ -137,9 +139,10 @@ impl Api {
         &self,
         traces: Vec<TraceSearchMetadata>,
         progress: &Progress,
+        never_matches: Option<NeverMatches>,
     ) -> Vec<Bytes> {
         let metrics: SearchMetrics = convert::search_metrics(progress);
-        let (status, message) = partial::status(&progress.gaps);
+        let (status, message) = partial::search_status(&progress.gaps, never_matches);
         let fixed = metrics.encoded_len() + message.len() + STATUS_BYTES;
         let rest = SearchResponse {
             traces: Vec::new(),
@@ -318,7 +321,7 @@ impl Api {
         sent: Option<&mut Sent>,
     ) -> Vec<Bytes> {
         if sent.is_some() {
-            (outcome.partial, outcome.lowered) = (None, None);
+            (outcome.partial, outcome.remark) = (None, None);
         }
         let list_bytes = |message: &str| {
             self.packet_bytes()

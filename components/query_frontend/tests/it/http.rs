@@ -12,6 +12,8 @@ use vivace_shards::time::unix_nanos;
 
 use crate::support::*;
 
+const ALWAYS_FALSE: vivace_traceql::NeverMatches = vivace_traceql::NeverMatches::False;
+
 const SPAN: &str =
     r#"{"spanID":"0000000000000009","startTimeUnixNano":"800","durationNanos":"5000000"}"#;
 
@@ -137,7 +139,7 @@ fn refusals() {
         assert_eq!(world.get("a", "/api/echo").await.text(), "echo\n");
         assert_eq!(
             world.get("a", "/api/search?q=%7Bfalse%7D").await.text(),
-            r#"{"traces":[],"metrics":{}}"#
+            format!(r#"{{"traces":[],"metrics":{{}},"message":"{ALWAYS_FALSE}"}}"#)
         );
         assert!(world.script.begun().is_empty());
     });
@@ -257,7 +259,10 @@ fn metrics_queries_are_answered_as_json() {
         let empty = world
             .get("a", "/api/metrics/query_range?q=%7Bfalse%7D|rate()")
             .await;
-        assert_eq!(empty.text(), r#"{"series":[],"metrics":{}}"#);
+        assert_eq!(
+            empty.text(),
+            format!(r#"{{"series":[],"metrics":{{}},"message":"{ALWAYS_FALSE}"}}"#)
+        );
     });
 }
 
@@ -430,6 +435,30 @@ fn strict_clients_learn_of_a_partial_search_only_by_its_header() {
             }
         });
     }
+}
+
+#[test]
+fn a_query_that_can_never_match_says_so_and_is_complete() {
+    simulate(|| async {
+        let world = World::start(config());
+        let query = "%7B%7D%7Ccount()%3D0";
+        let search = format!("/api/search?q={query}");
+        for path in [
+            search.clone(),
+            format!("/api/metrics/query?q={query}%7Crate()"),
+            format!("/api/metrics/query_range?q={query}%7Crate()"),
+        ] {
+            let json = world.get("a", &path).await.json();
+            assert!(json["status"].is_null(), "{json}");
+            assert!(json["message"].as_str().unwrap().contains("!<<"), "{json}");
+        }
+        for agent in ["Grafana/12.3.0", "Go-http-client/1.1"] {
+            let request = http::Request::get(search.as_str()).header("user-agent", agent);
+            let json = world.send("a", request, "").await.json();
+            assert!(json["metrics"].is_object(), "{json}");
+            assert!(json["message"].is_null(), "{json}");
+        }
+    });
 }
 
 fn set_trace(world: &World, start: u64) {

@@ -29,7 +29,7 @@ fn has_powers_of_two(part: &LeafPartial) -> bool {
 }
 
 impl MetricsPlan {
-    /// See `Outcome::lowered`.
+    /// See `Outcome::remark`.
     pub(super) fn lowered(&self, partials: &Partials) -> Option<String> {
         let mut leaves = self.leaves().iter().zip(&partials.leaves);
         leaves.find_map(|(leaf, part)| {

@@ -35,8 +35,9 @@ pub struct Outcome {
     pub series: Vec<Series>,
     /// Why some of it is missing: the `message` of `PARTIAL` (traceql.md §7.10).
     pub partial: Option<String>,
-    /// Why quantiles or histograms have fewer buckets than were asked for. The answer is complete all the same.
-    pub lowered: Option<String>,
+    /// Why the query can never match, or why quantiles or histograms have fewer buckets than were asked for. The answer is complete
+    /// all the same.
+    pub remark: Option<String>,
 }
 
 /// What was left out while an answer was made.
@@ -67,7 +68,10 @@ impl MetricsPlan {
         Outcome {
             series: series.collect(),
             partial: cut.0.then(|| too_many_series(limit) + advice),
-            lowered: self.lowered(partials),
+            remark: match self.never_matches {
+                Some(why) => Some(why.to_string()),
+                None => self.lowered(partials),
+            },
         }
     }
 

@@ -83,7 +83,7 @@ proptest! {
         let (plan, values) = (plan(&query, request()), sorted(&rows, field));
         let outcome = in_jobs(&plan, &rows, size);
         prop_assert_eq!(&outcome, &in_jobs(&plan, &rows, rows.len()));
-        prop_assert_eq!((&outcome.partial, &outcome.lowered), (&None, &None));
+        prop_assert_eq!((&outcome.partial, &outcome.remark), (&None, &None));
         prop_assume!(!values.is_empty());
         prop_assert_eq!(outcome.series.len(), QUANTILES.len());
         for (series, (part, whole)) in outcome.series.iter().zip(QUANTILES) {
@@ -128,7 +128,7 @@ proptest! {
         jobs.rotate_left(usize::from(!is_first));
         let outcome = merged(&new, jobs.into_iter());
         prop_assert_eq!(outcome.series, in_jobs(&old, &rows, 7).series);
-        prop_assert!(outcome.lowered.unwrap().contains("earlier release"));
+        prop_assert!(outcome.remark.unwrap().contains("earlier release"));
     }
 }
 
@@ -155,9 +155,9 @@ fn the_scale_is_lowered_alike_however_spans_are_divided() {
     let outcome = in_jobs(&plan, &rows, rows.len());
     assert!(outcome == in_jobs(&plan, &rows, 7000));
     assert_eq!(outcome.partial, None);
-    assert!(outcome.lowered.unwrap().contains("from 16 to 8 buckets"));
+    assert!(outcome.remark.unwrap().contains("from 16 to 8 buckets"));
     for (sample, row) in outcome.series[0].samples.iter().zip(&rows) {
         assert!((sample.value / 34.0 * 1e9 / row.duration as f64 - 1.0).abs() < 0.045);
     }
-    assert_eq!(in_jobs(&plan, &rows[..15_000], 7000).lowered, None);
+    assert_eq!(in_jobs(&plan, &rows[..15_000], 7000).remark, None);
 }

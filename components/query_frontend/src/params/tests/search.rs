@@ -149,6 +149,8 @@ fn searches_are_completed() {
         .question;
     assert_eq!(seconds(&question), (NOW - 900, NOW - 30));
     assert!(search("q={false}").unwrap().empty);
+    let why = search("q={}|count()<1").unwrap().never_matches;
+    assert_eq!(why, Some(vivace_traceql::NeverMatches::Count));
     assert!(search("q=({} | rate()) / ({} | rate())").unwrap().math);
     assert!(search("").unwrap().legacy);
 }
