@@ -1897,6 +1897,7 @@ components:
         truncated: {type: boolean, description: There were too many operations to compare all.}
         causes: {type: array, description: The most likely first. Empty unless something has changed., items: {$ref: "#/components/schemas/Cause"}}
         criticalPath: {type: array, items: {$ref: "#/components/schemas/CriticalTime"}}
+        rules: {type: array, description: "The names of the rules that have changed something in the analysis, in their order. Names may come and go with a release.", items: *string}
         <<: &ranges {start: *seconds, end: *seconds, baselineStart: *seconds, baselineEnd: *seconds}
         sampleRate: *number
         baselineSampleRate: *number

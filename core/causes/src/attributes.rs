@@ -12,16 +12,12 @@ use vivace_traceql::{Attribute, Field, Scope, Static};
 use xxhash_rust::xxh64::xxh64;
 
 use crate::limits::{NAME_BYTES, PROFILE_VALUES, PROFILES, STATEMENT_BYTES, WEIGHT};
+use crate::sides::Sides;
 use crate::statistics::{Events, p_value};
 use crate::sums::{UNIT, Weights};
+use crate::thresholds::*;
 
-/// The probability of naming a value by chance, over all values.
-const FALSE_ALARMS: f64 = 0.01;
-/// By how much a value's share of the affected traces must exceed its share of the others.
-const LEAST_LEAD: f64 = 0.1;
 const LISTED_VALUES: usize = 10;
-/// A value is new if at least half of the affected traces have it, and at most this share of the baseline.
-const NEW_SHARE: f64 = 0.05;
 /// How the keys begin that say where a span ran or what it called, the best name for that first.
 const INSTANCE_KEYS: [&str; 16] = [
     "k8s.pod.name",
@@ -139,12 +135,10 @@ impl Profile {
     /// Adds a value of a resource. One that names an instance keeps its `service`, unless that is empty.
     pub fn add_of_resource(&mut self, service: &[u8], key: &[u8], text: &[u8], is_string: bool) {
         match instance_rank(key).is_some() && !service.is_empty() {
-            true => self.add(
-                ValueScope::Resource,
-                &[key, &[SERVICE_SEPARATOR as u8], service].concat(),
-                text,
-                is_string,
-            ),
+            true => {
+                let key = [key, &[SERVICE_SEPARATOR as u8], service].concat();
+                self.add(ValueScope::Resource, &key, text, is_string);
+            }
             false => self.add(ValueScope::Resource, key, text, is_string),
         }
     }
@@ -210,18 +204,12 @@ pub struct AttributeReport {
 }
 
 impl Value {
-    fn report(&self, [baseline_share, share]: [f64; 2]) -> AttributeValue {
-        let (key, service) = self
-            .key
-            .split_once(SERVICE_SEPARATOR)
-            .unwrap_or((&self.key, ""));
+    fn report(&self, shares: Sides<f64>) -> AttributeValue {
+        let of_instance = self.key.split_once(SERVICE_SEPARATOR);
+        let (key, service) = of_instance.unwrap_or((&self.key, ""));
         let field = |scope: Scope| {
-            Field::Attribute(Attribute {
-                scope,
-                parent: false,
-                key: key.into(),
-            })
-            .to_string()
+            let (parent, key) = (false, key.into());
+            Field::Attribute(Attribute { scope, parent, key }).to_string()
         };
         let attribute = match self.scope {
             ValueScope::Span => field(Scope::Span),
@@ -236,8 +224,8 @@ impl Value {
             attribute,
             value: self.text.to_string(),
             service: service.to_owned(),
-            share,
-            baseline_share,
+            share: shares.observed,
+            baseline_share: shares.baseline,
             symptom: self.scope == ValueScope::Span && restates_failure(&self.key, &self.text),
         }
     }
@@ -246,45 +234,45 @@ impl Value {
 /// How often the traces of both sides have a value.
 struct ValueCounts<'p> {
     value: &'p Value,
-    weights: [f64; 2],
+    weights: Sides<f64>,
     /// It is equal for values that the same traces have.
     traces_digest: u64,
 }
 
-/// Returns the values that the second side has clearly more often, among those whose hash `is_wanted`. Symptoms come last.
-fn distinctive(sides: &[Vec<&Profile>; 2], is_wanted: &dyn Fn(u64) -> bool) -> Vec<AttributeValue> {
+/// Returns the values that the affected traces have clearly more often, among those whose hash `is_wanted`. Symptoms come last.
+fn distinctive(
+    sides: &Sides<Vec<&Profile>>,
+    is_wanted: &dyn Fn(u64) -> bool,
+) -> Vec<AttributeValue> {
     let mut values: BTreeMap<u64, ValueCounts<'_>> = BTreeMap::new();
-    let mut totals: [Weights; 2] = Default::default();
-    for side in [1, 0] {
-        for profile in &sides[side] {
-            totals[side].observe(profile.weight);
-            for (hash, value) in &profile.values {
-                if let Some(value) = value {
-                    values.entry(*hash).or_insert(ValueCounts {
-                        value,
-                        weights: [0.0; 2],
-                        traces_digest: 0,
-                    });
-                }
-                values.entry(*hash).and_modify(|counts| {
-                    counts.weights[side] += profile.weight as f64;
-                    counts.traces_digest = counts.traces_digest.rotate_left(7) ^ profile.order;
+    let mut totals = Sides::<Weights>::default();
+    for profile in sides.observed.iter().chain(&sides.baseline) {
+        let (weight, is_affected) = (profile.weight, profile.is_affected);
+        totals.side_mut(is_affected).observe(weight);
+        for (hash, value) in &profile.values {
+            if let Some(value) = value {
+                values.entry(*hash).or_insert(ValueCounts {
+                    value,
+                    weights: Sides::default(),
+                    traces_digest: 0,
                 });
             }
+            values.entry(*hash).and_modify(|counts| {
+                *counts.weights.side_mut(is_affected) += weight as f64;
+                counts.traces_digest = counts.traces_digest.rotate_left(7) ^ profile.order;
+            });
         }
     }
-    let sizes = totals
-        .each_ref()
-        .map(|side| side.sum as f64 / side.typical());
-    let shares = |counts: &ValueCounts<'_>| {
-        [0, 1].map(|side| counts.weights[side] / totals[side].sum as f64)
-    };
-    let lead = |counts: &ValueCounts<'_>| shares(counts)[1] - shares(counts)[0];
+    let sizes = totals.map(|side| side.size());
+    let shares = |of: &ValueCounts<'_>| of.weights.zip(totals, |own, all| own / all.sum as f64);
+    let lead = |counts: &ValueCounts<'_>| shares(counts).growth();
     let tests = values.len() as f64;
     values.retain(|hash, counts| {
         let mut events = Events::default();
         events.add(sizes, shares(counts));
-        lead(counts) >= LEAST_LEAD && p_value(events.z()) * tests < FALSE_ALARMS && is_wanted(*hash)
+        lead(counts) >= VALUE_LEAD
+            && p_value(events.z()) * tests < VALUE_FALSE_ALARMS
+            && is_wanted(*hash)
     });
     let rank = |counts: &ValueCounts<'_>| instance_rank(counts.value.key.as_bytes());
     let mut values = Vec::from_iter(values.into_values());
@@ -296,11 +284,7 @@ fn distinctive(sides: &[Vec<&Profile>; 2], is_wanted: &dyn Fn(u64) -> bool) -> V
     // A port, a process ID and a pod all say "this instance".
     let mut named = BTreeSet::new();
     values.retain(|counts| rank(counts).is_none() || named.insert(counts.traces_digest));
-    let mut values = Vec::from_iter(
-        values
-            .iter()
-            .map(|counts| counts.value.report(shares(counts))),
-    );
+    let mut values = Vec::from_iter(values.iter().map(|one| one.value.report(shares(one))));
     values.cold_sort_by_key(|value| value.symptom);
     values
 }
@@ -361,18 +345,12 @@ impl Profiles {
                 profile.has(hash_of(ValueScope::Name, b"", name.as_bytes(), true))
             })
         };
-        let sides =
-            self.sides.each_ref().map(|side| {
-                Vec::from_iter(side.iter().filter(|profile| {
-                    has_name(profile, endpoint) || !has_name(profile, competitor)
-                }))
-            });
-        let of_endpoint = Vec::from_iter(
-            sides
-                .iter()
-                .flatten()
-                .filter(|profile| has_name(profile, endpoint)),
-        );
+        let is_compared = |one: &&Profile| has_name(one, endpoint) || !has_name(one, competitor);
+        let [baseline, observed] = &self.sides;
+        let sides = Sides { baseline, observed }
+            .map(|side| Vec::from_iter(side.iter().filter(is_compared)));
+        let all = sides.iter().flatten();
+        let of_endpoint = Vec::from_iter(all.filter(|profile| has_name(profile, endpoint)));
         let mut values = distinctive(&sides, &|hash| {
             of_endpoint.is_empty() || !of_endpoint.iter().all(|profile| profile.has(hash))
         });
@@ -382,10 +360,10 @@ impl Profiles {
 
     /// Compares the affected traces with the unaffected ones of the baseline. Any restart brings new instances, so these do not count.
     pub(crate) fn values_new_since(&self, baseline: &Self) -> Vec<AttributeValue> {
-        let sides = [&baseline.sides[0], &self.sides[1]].map(Vec::from_iter);
+        let sides = Sides::new(&baseline.sides[0], &self.sides[1]).map(Vec::from_iter);
         let mut values = distinctive(&sides, &|_| true);
         values.retain(|one| {
-            one.share >= 0.5 && one.baseline_share <= NEW_SHARE && one.service.is_empty()
+            one.share >= 0.5 && one.baseline_share <= NEW_VALUE_SHARE && one.service.is_empty()
         });
         values
     }
@@ -395,11 +373,8 @@ impl Profiles {
         self.usual(
             |profile| &profile.statement,
             |text| {
-                text.split('\'')
-                    .step_by(2)
-                    .flat_map(str::chars)
-                    .filter(|character| character.is_alphabetic())
-                    .collect()
+                let unquoted = text.split('\'').step_by(2).flat_map(str::chars);
+                unquoted.filter(|one| one.is_alphabetic()).collect()
             },
         )
     }
@@ -414,22 +389,15 @@ impl Profiles {
 
     fn usual(&self, text_of: fn(&Profile) -> &str, group_of: fn(&str) -> String) -> Option<String> {
         let mut groups: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-        for text in self.sides[1]
-            .iter()
-            .map(text_of)
-            .filter(|text| !text.is_empty())
-        {
+        let affected = &self.sides[1];
+        for text in affected.iter().map(text_of).filter(|text| !text.is_empty()) {
             groups.entry(group_of(text)).or_default().push(text);
         }
-        let mut texts = groups
-            .into_values()
-            .find(|texts| 2 * texts.len() >= self.sides[1].len())?;
+        let mut texts = (groups.into_values()).find(|texts| 2 * texts.len() >= affected.len())?;
         texts.cold_sort();
-        Some(
-            texts
-                .chunk_by(|a, b| a == b)
-                .max_by_key(|same| same.len())?[0]
-                .to_owned(),
-        )
+        let commonest = texts
+            .chunk_by(|a, b| a == b)
+            .max_by_key(|same| same.len())?;
+        Some(commonest[0].to_owned())
     }
 }

@@ -2,18 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::evidence::Evidence;
+use crate::evidence::{Evidence, Measure};
 use crate::record::{INSTANCE_ATTRIBUTE, PLACE_ATTRIBUTES};
 use crate::report::{Concentration, FindingType};
+use crate::sides::Sides;
 use crate::summary::{Site, Summary};
+use crate::thresholds::*;
 
-const LEAST_SHARE: f64 = 0.7;
-/// If less of the observed amount is new, chance decides where it is.
-const LEAST_GROWTH: f64 = 0.08;
-/// By how much a value's share of the change must exceed its share of the traffic.
-const LEAST_LEAD: f64 = 0.2;
-/// A finer attribute is named only if it leads by this much more.
-const FINER_LEAD: f64 = 0.05;
 /// The position of the version in `PLACE_ATTRIBUTES`.
 const VERSION: usize = 0;
 
@@ -24,25 +19,23 @@ struct Load {
     calls: f64,
 }
 
-fn loads<'s>(
-    summary: &'s Summary,
-    evidence: &Evidence<'_>,
-    is_callee: bool,
-) -> Vec<(&'s Site, Load)> {
-    let sites = summary.sites.iter();
-    let sites = sites.filter(|((_, site), _)| site.is_callee == is_callee);
-    let loads = sites.filter_map(|((group, site), totals)| {
-        let is_own = group.operation == *evidence.operation;
-        let (amount, calls) = match evidence.kind {
-            FindingType::SelfTime | FindingType::CallGap if evidence.group == Some(group) => {
-                (totals.time, totals.calls)
-            }
+impl Load {
+    fn plus(self, (_, other): &(&Site, Self)) -> Self {
+        let (amount, calls) = (self.amount + other.amount, self.calls + other.calls);
+        Self { amount, calls }
+    }
+}
+
+fn loads<'s>(summary: &'s Summary, one: &Evidence<'_>, is_callee: bool) -> Vec<(&'s Site, Load)> {
+    let loads = summary.sites.iter().filter_map(|((group, site), totals)| {
+        let is_own = group.operation == *one.operation;
+        let (amount, calls) = match one.measure {
+            _ if site.is_callee != is_callee || one.is_queue() => return None,
+            Measure::Time(_) if one.group == Some(group) => (totals.time, totals.calls),
             _ if group.is_second_observation() => return None,
-            FindingType::Errors if is_own => (totals.failed, totals.calls),
-            FindingType::CallCount if is_own => (totals.calls, 0),
-            FindingType::CallCount if evidence.parent == Some(&group.operation) => {
-                (0, totals.calls)
-            }
+            Measure::Errors(_) if is_own => (totals.failed, totals.calls),
+            Measure::Calls(..) | Measure::Silence(_) if is_own => (totals.calls, 0),
+            _ if one.caller() == Some(&group.operation) => (0, totals.calls),
             _ => return None,
         };
         let (amount, calls) = (amount as f64, calls as f64);
@@ -51,70 +44,53 @@ fn loads<'s>(
     loads.collect()
 }
 
-fn total(loads: &[(&Site, Load)]) -> Load {
-    Load {
-        amount: loads.iter().map(|(_, load)| load.amount).sum(),
-        calls: loads.iter().map(|(_, load)| load.calls).sum(),
-    }
-}
-
 /// Among the instances of `service`. A version that the baseline lacks is named even if it has all traffic.
 pub(crate) fn concentration(
-    summaries: [&Summary; 2],
+    summaries: Sides<&Summary>,
     evidence: &Evidence<'_>,
     service: &str,
 ) -> Option<Concentration> {
     let is_callee = *evidence.operation.service != *service;
-    if is_callee && evidence.kind != FindingType::CallGap {
-        return None;
-    }
     // A place whose row was dropped would be missed, or look new.
-    if summaries.iter().any(|summary| summary.sites.is_cut) {
+    let is_cut = summaries.iter().any(|summary| summary.sites.is_cut);
+    if is_cut || is_callee && evidence.kind() != FindingType::CallGap {
         return None;
     }
-    let [baseline, observed] = summaries.map(|summary| loads(summary, evidence, is_callee));
-    let (before, after) = (total(&baseline), total(&observed));
-    let added = |load: Load| load.amount - load.calls * before.amount / before.calls;
-    if before.calls <= 0.0 || after.calls <= 0.0 || added(after) <= LEAST_GROWTH * after.amount {
+    let sites = summaries.map(|summary| loads(summary, evidence, is_callee));
+    let totals = (sites.as_ref()).map(|side| side.iter().fold(Load::default(), Load::plus));
+    let Sides { baseline, observed } = totals;
+    let added = |load: Load| load.amount - load.calls * baseline.amount / baseline.calls;
+    let has_grown = added(observed) > CONCENTRATED_GROWTH * observed.amount;
+    if baseline.calls.min(observed.calls) <= 0.0 || !has_grown {
         return None;
     }
-    let mut best: Option<(f64, Concentration)> = None;
+    let (mut best, mut least_lead) = (None, CONCENTRATED_LEAD);
     for (at, attribute) in PLACE_ATTRIBUTES.into_iter().enumerate() {
         let mut values: BTreeMap<&str, Load> = BTreeMap::new();
-        for (site, load) in &observed {
-            let sum = values.entry(&site.values[at]).or_default();
-            sum.amount += load.amount;
-            sum.calls += load.calls;
+        for site in &sites.observed {
+            let sum = values.entry(&site.0.values[at]).or_default();
+            *sum = sum.plus(site);
         }
         for (value, load) in values {
-            let share = (added(load) / added(after)).min(1.0);
-            if value.is_empty() || share < LEAST_SHARE {
+            let share = (added(load) / added(observed)).min(1.0);
+            let mut lead = share - load.calls / observed.calls;
+            if value.is_empty() || share < CONCENTRATED_SHARE {
                 continue;
             }
-            let mut lead = share - load.calls / after.calls;
-            if at == VERSION && baseline.iter().all(|(site, _)| *site.values[at] != *value) {
-                lead = lead.max(LEAST_LEAD);
+            if at == VERSION && (sites.baseline.iter()).all(|one| *one.0.values[at] != *value) {
+                lead = lead.max(CONCENTRATED_LEAD);
             }
-            if lead
-                >= best
-                    .as_ref()
-                    .map_or(LEAST_LEAD, |(known, _)| known + FINER_LEAD)
-            {
-                let (attribute, value) = value
-                    .split_once('=')
-                    .filter(|(key, _)| *key == INSTANCE_ATTRIBUTE)
-                    .unwrap_or((attribute, value));
-                let (attribute, value) = (attribute.to_owned(), value.to_owned());
-                best = Some((
-                    lead,
-                    Concentration {
-                        attribute,
-                        value,
-                        share,
-                    },
-                ));
+            if lead >= least_lead {
+                (best, least_lead) = (Some((attribute, value, share)), lead + FINER_LEAD);
             }
         }
     }
-    best.map(|(_, found)| found)
+    let (attribute, value, share) = best?;
+    let instance = (value.split_once('=')).filter(|(key, _)| *key == INSTANCE_ATTRIBUTE);
+    let (attribute, value) = instance.unwrap_or((attribute, value));
+    Some(Concentration {
+        attribute: attribute.to_owned(),
+        value: value.to_owned(),
+        share,
+    })
 }

@@ -26,11 +26,8 @@ pub(crate) fn root_operation(root: &Span, spans: &[Span], is_waiting: bool) -> (
                     && spans.iter().all(|span| span.kind == CLIENT)
             }
         };
-    (
-        root.service,
-        root.name,
-        if is_lone { LONE_COMMAND } else { root.kind },
-    )
+    let kind = if is_lone { LONE_COMMAND } else { root.kind };
+    (root.service, root.name, kind)
 }
 
 /// Returns whether the traces with this root operation are no requests.
@@ -54,13 +51,8 @@ impl<'s> ServicesWithRequests<'s> {
                 requests.entry(&operation.service).or_default().add(&traces);
             }
         }
-        Self(
-            requests
-                .into_iter()
-                .filter(|(_, count)| *count >= least)
-                .map(|(service, _)| service)
-                .collect(),
-        )
+        requests.retain(|_, count| *count >= least);
+        Self(requests.into_keys().collect())
     }
 
     /// Returns whether the traces with this root operation are compared.
@@ -76,22 +68,13 @@ pub(crate) fn mark_duplicate_queries(
     calls: &mut Vec<(u32, usize)>,
 ) {
     calls.clear();
-    calls.extend(
-        spans
-            .iter()
-            .enumerate()
-            .filter_map(|(at, span)| match span.parent {
-                Parent::At(parent) if span.database != Name::default() => Some((parent, at)),
-                _ => None,
-            }),
-    );
+    calls.extend((0..spans.len()).filter_map(|at| match spans[at].parent {
+        Parent::At(parent) if spans[at].database != Name::default() => Some((parent, at)),
+        _ => None,
+    }));
     calls.sort_unstable_by_key(|&(parent, at)| {
-        (
-            parent,
-            spans[at].start,
-            Reverse(spans[at].duration),
-            spans[at].id,
-        )
+        let span = &spans[at];
+        (parent, span.start, Reverse(span.duration), span.id)
     });
     for &[(_, first), (_, second)] in calls.array_windows() {
         let (outer, inner) = (&spans[first], &spans[second]);

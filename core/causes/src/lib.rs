@@ -6,26 +6,28 @@ mod breakdown;
 mod change;
 mod children;
 mod competitors;
-mod continuations;
 mod critical_path;
 mod database;
-mod describe;
 mod evidence;
 mod harm;
 mod impact;
 pub mod limits;
-mod noise;
 mod peers;
+mod queries;
 mod ranking;
 mod rare;
 mod record;
 mod report;
+mod rules;
 mod sample;
 mod score;
+mod sentences;
+mod sides;
 mod statistics;
 mod strata;
 mod summary;
 mod sums;
+mod thresholds;
 mod timeline;
 mod wire;
 
@@ -34,7 +36,6 @@ pub use change::{
     Change, ChangeReport, Changes, Coverage, Deploy, Period, Side, Signal, find_changes,
 };
 pub use competitors::CompetingEndpoint;
-pub use describe::service_name;
 pub use harm::Harm;
 pub use impact::{Endpoint, Retries};
 pub use ranking::{rank, rank_change};
@@ -43,5 +44,8 @@ pub use record::{INSTANCE_ATTRIBUTE, Name, PLACE_ATTRIBUTES, Parent, Place, Reco
 pub use report::{
     Cause, Concentration, CriticalTime, Finding, FindingDetail, FindingType, Report, Status,
 };
+pub use rules::Rules;
 pub use sample::{TraceSample, sample_order};
+pub use sentences::service_name;
+pub use sides::Sides;
 pub use summary::{OperationKey, Summary, SummaryDialect, SummaryKind};

@@ -34,6 +34,15 @@ pub(crate) const CHANGES: usize = 10;
 pub(crate) const MINOR_CHANGES: usize = 3;
 /// Periods of a range that are told apart, and left out of each other's comparisons.
 pub(crate) const PERIODS: usize = 256;
+/// Changes that are ranked for one request, and the earlier occurrences of one change that are.
+pub(crate) const RANKINGS: usize = 3;
+pub(crate) const RANKED_OCCURRENCES: usize = 4;
+/// Splits of one track into segments.
+pub(crate) const SPLITS: usize = 64;
+/// Fading root operations among which the old names of new ones are looked for.
+pub(crate) const OLD_NAMES: usize = 256;
+/// Groups that one finding is compared with to tell a busy host.
+pub(crate) const WITNESSES: usize = 256;
 /// Points of the chart of a change.
 pub(crate) const CHART_POINTS: usize = 120;
 /// Findings whose attributes are compared.

@@ -33,12 +33,8 @@ pub struct RareConsumers {
 impl Summary {
     fn traces_by_operation(&self) -> BTreeMap<&Operation, u64> {
         let mut traces: BTreeMap<&Operation, u64> = BTreeMap::new();
-        for ((operation, _), cells) in self
-            .timeline
-            .series
-            .iter()
-            .filter(|(series, _)| series.0.kind <= CONSUMER)
-        {
+        let spans = (self.timeline.series.iter()).filter(|(series, _)| series.0.kind <= CONSUMER);
+        for ((operation, _), cells) in spans {
             traces.entry(operation).or_default().add(&traces_of(cells));
         }
         traces
@@ -46,26 +42,23 @@ impl Summary {
 
     /// Returns the summary that complements this sampled timeline of so many seconds.
     pub fn rare_operations(&self, seconds: u64) -> SummaryKind {
-        let least = |kind: u8| if is_request(kind, false, false) { COMMON_REQUESTS } else { COMMON_TRACES } * seconds.max(3600) / 3600;
+        let least = |kind: u8| match is_request(kind, false, false) {
+            true => COMMON_REQUESTS * seconds.max(3600) / 3600,
+            false => COMMON_TRACES * seconds.max(3600) / 3600,
+        };
         let all = self.traces_by_operation();
         let frequent = all
-            .iter()
-            .filter(|(operation, traces)| **traces >= least(operation.kind))
-            .map(|(operation, _)| *operation);
+            .keys()
+            .copied()
+            .filter(|one| all[one] >= least(one.kind));
         // Any other internal span may be a root, such as that of a scheduled job.
         let internal = self
             .details
             .internal
             .iter()
-            .map(|(operation, ())| operation)
-            .filter(|operation| !all.contains_key(operation));
-        let key = |operation: &Operation| {
-            (
-                operation.service.to_string(),
-                operation.name.to_string(),
-                operation.kind,
-            )
-        };
+            .map(|(operation, ())| operation);
+        let internal = internal.filter(|operation| !all.contains_key(operation));
+        let key = |one: &Operation| (one.service.to_string(), one.name.to_string(), one.kind);
         let mut common = Vec::from_iter(frequent.chain(internal).take(COMMON_OPERATIONS).map(key));
         common.cold_sort();
         SummaryKind::RareOperations { common }
@@ -80,26 +73,18 @@ impl Summary {
                 && *messages >= LEAST_MESSAGES
                 && !sampled.get(operation).is_some_and(is_enough)
         });
-        let mut busy = Vec::from_iter(
-            sampled
-                .into_iter()
-                .filter(|(operation, messages)| operation.kind == CONSUMER && is_enough(messages)),
-        );
+        let mut busy = Vec::from_iter(sampled);
+        busy.retain(|(operation, messages)| operation.kind == CONSUMER && is_enough(messages));
         busy.cold_sort_by_key(|(_, messages)| Reverse(*messages));
         let (skipped, others) = busy.split_at(busy.len().min(SKIPPED_CONSUMERS));
-        let conditions = Vec::from_iter(
-            skipped
-                .iter()
-                .map(|(operation, _)| format!(" && !({})", operation.conditions(false))),
-        );
+        let exclusion = |one: &(&Operation, u64)| format!(" && !({})", one.0.conditions(false));
+        let conditions = String::from_iter(skipped.iter().map(exclusion));
+        let of_busy = others.iter().map(|(_, messages)| *messages as f64 / rate);
+        let of_rare = lacking.values().map(|messages| *messages as f64);
         Some(RareConsumers {
-            filter: format!("{{ kind = consumer{} }}", conditions.concat()),
+            filter: format!("{{ kind = consumer{conditions} }}"),
             rate: (WANTED_MESSAGES as f64 / *lacking.values().min()? as f64).clamp(rate, 1.0),
-            traces: lacking
-                .values()
-                .map(|messages| *messages as f64)
-                .chain(others.iter().map(|(_, messages)| *messages as f64 / rate))
-                .sum(),
+            traces: of_rare.chain(of_busy).sum(),
         })
     }
 }

@@ -5,25 +5,24 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use vivace_semconv::{url_host, url_port};
 
-use crate::attributes::{AttributeValue, Comparison};
+use crate::attributes::{AttributeValue, Comparison, Profiles};
 use crate::competitors::CompetingEndpoint;
-use crate::describe;
 use crate::harm::Harm;
 use crate::impact::{Endpoint, Retries};
 use crate::limits::{MIN_TRACES, PROFILES};
+use crate::sentences::percent;
 use crate::summary::Summary;
+use crate::thresholds::BASELINE_PROFILES;
 
-pub(crate) const SECOND: f64 = 1e9;
 /// Of a finding.
 const ATTRIBUTE_VALUES: usize = 5;
-/// Traces of the baseline that are enough to tell that it lacks a value.
-const BASELINE_PROFILES: f64 = 50.0;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Status {
     Changed,
     Unchanged,
+    #[default]
     InsufficientData,
 }
 
@@ -52,7 +51,7 @@ pub enum FindingDetail {
 }
 
 /// Times are in seconds.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Report {
     pub status: Status,
@@ -82,6 +81,9 @@ pub struct Report {
     pub causes: Vec<Cause>,
     /// The largest increase first.
     pub critical_path: Vec<CriticalTime>,
+    /// The names of the rules that have changed something, in their order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rules: Vec<String>,
     /// Those of the first findings, each with an estimate of its affected traces.
     #[serde(skip)]
     pub(crate) comparisons: Vec<(Comparison, f64)>,
@@ -188,64 +190,49 @@ fn is_url_of(url: &str, peer: &str) -> bool {
     url_host(url).is_some_and(|host| address == host || address == format!("{host}:{port}"))
 }
 
+impl Finding {
+    fn add_attributes(&mut self, profiles: &Profiles) {
+        let is_url =
+            |text: &mut String| text.starts_with("http://") || text.starts_with("https://");
+        self.statement = profiles.statement();
+        let url = self.statement.take_if(is_url);
+        self.url = url.filter(|url| !self.selects_other_peers || is_url_of(url, &self.peer));
+        self.exception = (profiles.exception()).filter(|_| self.r#type == FindingType::Errors);
+        let endpoint = self.endpoint.as_ref().map(|one| &*one.operation);
+        let competitor = self.competing_endpoint.as_ref().map(|one| &*one.operation);
+        self.attributes = profiles.distinctive_values(endpoint, competitor);
+        self.attributes.truncate(ATTRIBUTE_VALUES);
+        if let Some(url) = &self.url {
+            self.message += &format!(" The URL is {url}.");
+        }
+        if let Some(exception) = &self.exception {
+            self.message += &format!(" The exception is {}.", exception.trim_end_matches('.'));
+        }
+        if let Some(first) = self.attributes.first().filter(|first| !first.symptom) {
+            let [others, own] = [first.baseline_share, first.share].map(percent);
+            self.message += &format!(
+                " {own} of these traces have {}={}, against {others} of the others.",
+                first.attribute, first.value
+            );
+        }
+    }
+}
+
 impl Report {
     /// Returns what [`Report::add_attributes`] needs, and the share of the observed traces that is enough for it.
     pub fn comparisons(&self) -> Option<(Vec<Comparison>, f64)> {
-        let fewest = self
-            .comparisons
-            .iter()
-            .map(|(_, traces)| *traces)
-            .reduce(f64::min)?;
-        Some((
-            self.comparisons
-                .iter()
-                .map(|(comparison, _)| comparison.clone())
-                .collect(),
-            PROFILES[1] as f64 / fewest.max(1.0),
-        ))
+        let (comparisons, traces): (Vec<_>, Vec<_>) = self.comparisons.iter().cloned().unzip();
+        let fewest = traces.into_iter().reduce(f64::min)?;
+        Some((comparisons, PROFILES[1] as f64 / fewest.max(1.0)))
     }
 
     /// Tells of each compared finding whom it hits, and its statement or exception.
     pub fn add_attributes(&mut self, summary: &Summary) {
         for finding in self.causes.iter_mut().flat_map(|cause| &mut cause.findings) {
-            let position = self
-                .comparisons
-                .iter()
-                .position(|(comparison, _)| comparison.affected == finding.query);
-            let Some(profiles) = position.and_then(|position| summary.profiles(position)) else {
-                continue;
-            };
-            finding.statement = profiles.statement();
-            finding.url = finding
-                .statement
-                .take_if(|text| text.starts_with("http://") || text.starts_with("https://"));
-            finding
-                .url
-                .take_if(|url| finding.selects_other_peers && !is_url_of(url, &finding.peer));
-            if let Some(url) = &finding.url {
-                finding.message += &format!(" The URL is {url}.");
-            }
-            finding.exception = profiles
-                .exception()
-                .filter(|_| finding.r#type == FindingType::Errors);
-            finding.attributes = profiles.distinctive_values(
-                finding.endpoint.as_ref().map(|one| &*one.operation),
-                finding
-                    .competing_endpoint
-                    .as_ref()
-                    .map(|one| &*one.operation),
-            );
-            finding.attributes.truncate(ATTRIBUTE_VALUES);
-            if let Some(exception) = &finding.exception {
-                finding.message +=
-                    &format!(" The exception is {}.", exception.trim_end_matches('.'));
-            }
-            if let Some(first) = finding.attributes.first().filter(|first| !first.symptom) {
-                let [others, own] = [first.baseline_share, first.share].map(describe::percent);
-                finding.message += &format!(
-                    " {own} of these traces have {}={}, against {others} of the others.",
-                    first.attribute, first.value
-                );
+            let position =
+                (self.comparisons.iter()).position(|one| one.0.affected == finding.query);
+            if let Some(profiles) = position.and_then(|position| summary.profiles(position)) {
+                finding.add_attributes(profiles);
             }
         }
     }
@@ -253,10 +240,8 @@ impl Report {
     /// Returns what [`Report::add_new_values`] needs, and the share of the baseline that is enough for it. None: the first finding
     /// says already whom it hits.
     pub fn baseline_comparison(&self) -> Option<(Comparison, f64)> {
-        let (first, (comparison, _)) = (
-            self.causes.first()?.findings.first()?,
-            self.comparisons.first()?,
-        );
+        let first = self.causes.first()?.findings.first()?;
+        let (comparison, _) = self.comparisons.first()?;
         let is_wanted = comparison.affected == first.query
             && !first.selects_other_peers
             && self.baseline_candidates >= MIN_TRACES
@@ -265,37 +250,25 @@ impl Report {
             affected: "{ false }".to_owned(),
             all: comparison.all.clone(),
         };
-        is_wanted.then(|| {
-            (
-                comparison,
-                BASELINE_PROFILES / self.baseline_candidates as f64,
-            )
-        })
+        let share = BASELINE_PROFILES / self.baseline_candidates as f64;
+        is_wanted.then_some((comparison, share))
     }
 
     /// Names the values of the first finding's traces that the baseline lacks.
     pub fn add_new_values(&mut self, baseline: &Summary, observed: &Summary) {
-        let first = self
-            .causes
-            .first_mut()
-            .and_then(|cause| cause.findings.first_mut());
+        let first = (self.causes.first_mut()).and_then(|cause| cause.findings.first_mut());
         let (Some(first), Some(baseline), Some(observed)) =
             (first, baseline.profiles(0), observed.profiles(0))
         else {
             return;
         };
-        first.new_values = observed.values_new_since(baseline);
+        let mut new = observed.values_new_since(baseline);
         // Of course a new error has a new status code.
-        first
-            .new_values
-            .retain(|value| !value.symptom || first.r#type != FindingType::Errors);
-        first.new_values.truncate(ATTRIBUTE_VALUES);
-        let values = Vec::from_iter(
-            first
-                .new_values
-                .iter()
-                .map(|one| format!("{}={}", one.attribute, one.value)),
-        );
+        new.retain(|value| !value.symptom || first.r#type != FindingType::Errors);
+        new.truncate(ATTRIBUTE_VALUES);
+        let pair = |one: &AttributeValue| format!("{}={}", one.attribute, one.value);
+        let values = Vec::from_iter(new.iter().map(pair));
+        first.new_values = new;
         if !values.is_empty() {
             first.message += &format!(" New since the baseline: {}.", values.join(", "));
         }
@@ -323,22 +296,8 @@ impl Report {
             status,
             message,
             traces,
-            baseline_traces: 0,
             incomplete_traces: timeline.left_out,
-            baseline_incomplete_traces: 0,
-            duration: 0.0,
-            baseline_duration: 0.0,
-            minor: false,
-            error_ratio: None,
-            baseline_error_ratio: None,
-            comparisons: Vec::new(),
-            baseline_candidates: 0,
-            callers: BTreeSet::new(),
-            is_ambiguous_in_timeline: false,
-            harm: None,
-            truncated: false,
-            causes: Vec::new(),
-            critical_path: Vec::new(),
+            ..Self::default()
         }
     }
 }

@@ -7,6 +7,7 @@ use rkyv::{Archive, Deserialize, Serialize};
 
 use crate::attributes::{Comparison, Profiles};
 use crate::limits::TABLE_ROWS;
+use crate::sides::Sides;
 use crate::sums::{Calls, Outcomes, Requests, Sum, Timing, Totals};
 use crate::timeline::Timeline;
 
@@ -224,19 +225,23 @@ impl<K: Key, V: Sum> Table<K, V> {
         self.rows.iter().map(|((_, key), value)| (key, value))
     }
 
-    /// The rows of two tables, by key, without those that one of them may have dropped.
-    pub fn pair(tables: [&Self; 2]) -> BTreeMap<&K, [Option<&V>; 2]> {
-        let cut = tables.into_iter().filter(|table| table.is_cut);
+    /// Returns the rows of two tables by key, without those that one of them may have dropped.
+    pub fn pair(tables: Sides<&Self>) -> BTreeMap<&K, Sides<Option<&V>>> {
+        BTreeMap::from_iter(Self::pair_in_order(tables))
+    }
+
+    /// The same in the order of the tables.
+    pub fn pair_in_order(tables: Sides<&Self>) -> Vec<(&K, Sides<Option<&V>>)> {
+        let cut = tables.iter().filter(|table| table.is_cut);
         let last = cut.filter_map(|table| table.rows.keys().next_back()).min();
-        let mut pairs: BTreeMap<&K, [Option<&V>; 2]> = BTreeMap::new();
-        for (side, table) in tables.into_iter().enumerate() {
-            for (key, value) in &table.rows {
-                if last.is_none_or(|last| key <= last) {
-                    pairs.entry(&key.1).or_default()[side] = Some(value);
-                }
-            }
-        }
-        pairs
+        let mut rows = tables.map(|table| table.rows.iter().peekable());
+        let pairs = std::iter::from_fn(|| {
+            let next = rows.as_mut().map(|rows| Some(rows.peek()?.0));
+            let key = *next.iter().flatten().min()?;
+            let values = (rows.as_mut()).map(|rows| Some(rows.next_if(|row| row.0 == key)?.1));
+            (last.is_none_or(|last| key <= last)).then_some((&key.1, values))
+        });
+        pairs.collect()
     }
 
     /// The nodes of a B-tree are about two thirds full.
@@ -365,20 +370,17 @@ impl Summary {
 
     /// Merging, encoding and ranking take time in proportion to these.
     pub fn rows(&self) -> usize {
+        let profiles = self.details.profiles.iter().map(Profiles::rows);
         self.requests.rows.len()
             + self.timings.rows.len()
             + self.calls.rows.len()
             + self.sites.rows.len()
             + self.timeline.rows()
-            + self
-                .details
-                .profiles
-                .iter()
-                .map(Profiles::rows)
-                .sum::<usize>()
+            + profiles.sum::<usize>()
     }
 
     pub fn memory_bytes(&self) -> usize {
+        let profiles = self.details.profiles.iter().map(Profiles::memory_bytes);
         self.requests.memory_bytes()
             + self.timings.memory_bytes()
             + self.calls.memory_bytes()
@@ -387,12 +389,7 @@ impl Summary {
             + self.details.outcomes.memory_bytes()
             + self.details.internal.memory_bytes()
             + size_of_val(&self.details.first_bytes[..])
-            + self
-                .details
-                .profiles
-                .iter()
-                .map(Profiles::memory_bytes)
-                .sum::<usize>()
+            + profiles.sum::<usize>()
     }
 
     /// Whether rows that the tests need were dropped.

@@ -9,6 +9,7 @@ pub(crate) const UNIT: f64 = 256.0;
 /// Logarithms are multiples of 1 / `LOG_UNIT`.
 pub(crate) const LOG_UNIT: f64 = 4096.0;
 pub(crate) const MILLISECOND: f64 = 1e6;
+pub(crate) const SECOND: f64 = 1e9;
 /// Two for each power of two, from 16 µs to about 5 minutes.
 pub(crate) const BUCKETS: usize = 48;
 const FIRST_POWER: u32 = 14;
@@ -68,6 +69,7 @@ macro_rules! sums {
 
 sums! {
     /// Of one observation for each trace.
+    #[derive(Copy)]
     Weights {
         traces: u64,
         sum: u128,
@@ -83,14 +85,20 @@ impl Weights {
         self.squares.add(&product(weight, weight));
     }
 
-    /// Σw² / Σw. The effective number of observations is the sum divided by this.
+    /// Returns Σw² / Σw.
     pub fn typical(&self) -> f64 {
         ratio(self.squares, self.sum).max(1.0)
+    }
+
+    /// Returns the effective number of observations.
+    pub fn size(&self) -> f64 {
+        self.sum as f64 / self.typical()
     }
 }
 
 sums! {
     /// Traces, each with the weight of its root. Times here and below are weighted sums of nanoseconds.
+    #[derive(Copy)]
     Requests {
         weights: Weights,
         time: u128,
@@ -123,6 +131,7 @@ sums! {
 
 sums! {
     /// Over spans, not traces.
+    #[derive(Copy)]
     Totals {
         calls: u128,
         /// Self time, or the gap of a call.
@@ -151,6 +160,24 @@ sums! {
         failed: u128,
         /// Some of the others, at random.
         ordinary: Examples,
+    }
+}
+
+impl Requests {
+    pub fn mean_time(self) -> f64 {
+        ratio(self.time, self.weights.sum)
+    }
+}
+
+impl Totals {
+    pub fn mean_time(self) -> f64 {
+        ratio(self.time, self.calls)
+    }
+}
+
+impl Calls {
+    pub fn mean_time(&self) -> f64 {
+        ratio(self.time, self.calls)
     }
 }
 

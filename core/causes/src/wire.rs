@@ -122,36 +122,23 @@ impl Summary {
             calls: rows(&self.calls),
             sites: rows(&self.sites),
         };
-        let harms = Vec::from_iter(
-            self.timeline
-                .series
-                .values()
-                .flatten()
-                .map(|cell| cell.1.harm),
+        let cells = self.timeline.series.values().flatten();
+        let harms = Vec::from_iter(cells.map(|cell| cell.1.harm));
+        let (timeline, details) = (
+            TimelineForm::new(&self.timeline),
+            DetailsForm::new(&self.details),
         );
-        let (version, plain) = match self.timeline.series.is_empty() {
-            _ if harms.iter().any(|harm| *harm != HarmSums::default()) => (
-                HARM_VERSION,
-                rkyv::to_bytes::<Failure>(&(
-                    form,
-                    TimelineForm::new(&self.timeline),
-                    DetailsForm::new(&self.details),
-                    harms,
-                )),
-            ),
-            _ if self.details != Details::default() => (
-                DETAILS_VERSION,
-                rkyv::to_bytes::<Failure>(&(
-                    form,
-                    TimelineForm::new(&self.timeline),
-                    DetailsForm::new(&self.details),
-                )),
-            ),
-            true => (VERSION, rkyv::to_bytes::<Failure>(&form)),
-            false => (
-                TIMELINE_VERSION,
-                rkyv::to_bytes::<Failure>(&(form, TimelineForm::new(&self.timeline))),
-            ),
+        let version = match self.timeline.series.is_empty() {
+            _ if harms.iter().any(|harm| *harm != HarmSums::default()) => HARM_VERSION,
+            _ if self.details != Details::default() => DETAILS_VERSION,
+            false => TIMELINE_VERSION,
+            true => VERSION,
+        };
+        let plain = match version {
+            HARM_VERSION => rkyv::to_bytes::<Failure>(&(form, timeline, details, harms)),
+            DETAILS_VERSION => rkyv::to_bytes::<Failure>(&(form, timeline, details)),
+            TIMELINE_VERSION => rkyv::to_bytes::<Failure>(&(form, timeline)),
+            _ => rkyv::to_bytes::<Failure>(&form),
         };
         let plain = plain.expect("a summary is bounded");
         let pressed = zstd::bulk::compress(&plain, ZSTD_LEVEL).expect("the level is valid");

@@ -8,11 +8,8 @@ use vivace_sort::ColdSort;
 use super::{Coverage, Period};
 use crate::limits::{DEPLOYS, MIN_TRACES};
 use crate::summary::{Operation, Summary};
+use crate::thresholds::*;
 use crate::timeline::{Timeline, traces_of};
-
-/// A version that first appears within these seconds before or after a change is named with it. Rollouts take minutes.
-const DEPLOY_BEFORE: u64 = 300;
-const DEPLOY_AFTER: u64 = 60;
 
 /// A new version of a service.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,18 +23,13 @@ pub struct Deploy {
     pub rollback: bool,
 }
 
-/// A version that comes and goes more often only has little traffic.
-const MOST_APPEARANCES: usize = 3;
-
 fn had_traces(timeline: &Timeline, service: &str, absence: Period) -> bool {
     let from = Operation {
         service: service.into(),
         ..Operation::default()
     };
-    let mut own = timeline
-        .series
-        .range((from, Operation::default())..)
-        .take_while(|(series, _)| *series.0.service == *service);
+    let later = timeline.series.range((from, Operation::default())..);
+    let mut own = later.take_while(|(series, _)| *series.0.service == *service);
     own.any(|(_, cells)| {
         let [first, end] = [absence.start, absence.end]
             .map(|second| cells.partition_point(|cell| cell.0 < second >> timeline.shift()));
@@ -47,59 +39,42 @@ fn had_traces(timeline: &Timeline, service: &str, absence: Period) -> bool {
 
 /// Returns the versions that appear around a time, nearest first, in services that have had enough traces before for that to be no accident.
 pub(super) fn around(timelines: &[(Summary, Coverage)], time: u64) -> Vec<Deploy> {
-    let all = || {
-        timelines
-            .iter()
-            .filter(|(_, coverage)| coverage.is_selected())
-            .map(|(summary, _)| &summary.timeline)
-    };
-    let near = time.saturating_sub(DEPLOY_BEFORE)
-        ..=time + DEPLOY_AFTER + (1 << timelines[0].0.timeline.shift());
-    let shift = timelines[0].0.timeline.version_shift();
+    let selected = timelines.iter().filter(|one| one.1.is_selected());
+    let (all, first) = (
+        selected.map(|one| &one.0.timeline),
+        &timelines[0].0.timeline,
+    );
+    let last = time + DEPLOY_SECONDS_AFTER + (1 << first.shift());
+    let near = time.saturating_sub(DEPLOY_SECONDS_BEFORE)..=last;
     let mut versions: BTreeMap<(&str, &str), BTreeSet<u64>> = BTreeMap::new();
-    for (version, seen) in all()
-        .flat_map(|timeline| timeline.versions.iter())
-        .filter(|(version, _)| !version.name.is_empty())
-    {
-        versions
-            .entry((&version.service, &version.name))
-            .or_default()
-            .insert(seen.0);
+    for (version, seen) in all.clone().flat_map(|timeline| timeline.versions.iter()) {
+        if !version.name.is_empty() {
+            let key = (&*version.service, &*version.name);
+            versions.entry(key).or_default().insert(seen.0);
+        }
     }
-    let mut new = Vec::new();
+    let (mut new, width) = (Vec::new(), 1 << first.version_shift());
     for (version, seen) in versions {
         // It may have run until the end of each period in which it was seen.
-        let ends = seen
-            .iter()
-            .map(|second| (second | ((1 << shift) - 1)).saturating_add(1));
-        let absences = [0]
-            .into_iter()
-            .chain(ends)
-            .zip(&seen)
-            .map(|(start, &end)| Period { start, end });
-        let mut absences =
-            Vec::from_iter(absences.filter(|absence| absence.seconds() >= 1 << shift));
+        let ends = (seen.iter()).map(|second| (second | (width - 1)).saturating_add(1));
+        let absences = [0].into_iter().chain(ends).zip(&seen);
+        let mut absences = Vec::from_iter(absences.map(|(start, &end)| Period { start, end }));
+        absences.retain(|absence| absence.seconds() >= width);
         if absences.len() > MOST_APPEARANCES {
             absences.truncate(1);
         }
-        new.extend(
-            absences
-                .into_iter()
-                .filter(|absence| near.contains(&absence.end))
-                .map(|absence| (version, absence)),
-        );
+        absences.retain(|absence| near.contains(&absence.end));
+        new.extend(absences.into_iter().map(|absence| (version, absence)));
     }
     new.cold_sort_by_key(|(_, absence)| absence.end.abs_diff(time));
-    let new = new.into_iter().filter(|((service, _), absence)| {
-        all().any(|timeline| had_traces(timeline, service, *absence))
-    });
-    let named = new
-        .take(DEPLOYS)
-        .map(|((service, version), absence)| Deploy {
+    let deploys = new.into_iter().filter_map(|((service, version), absence)| {
+        let is_known = all.clone().any(|one| had_traces(one, service, absence));
+        is_known.then(|| Deploy {
             service: service.to_owned(),
             version: version.to_owned(),
             first_seen_at: absence.end,
             rollback: absence.start > 0,
-        });
-    named.collect()
+        })
+    });
+    deploys.take(DEPLOYS).collect()
 }

@@ -5,25 +5,15 @@ use std::f64::consts::LN_2;
 use vivace_sort::ColdSort;
 
 use super::search::Sign;
-use super::tails::CERTAIN_EVIDENCE;
-use super::track::LEAST_TRACES;
 use super::{Coverage, Period, Signal};
-use crate::harm::{LEAST_TIMEOUT, NOISE_TIME, PAUSE_TIME, Severity};
+use crate::harm::Severity;
 use crate::limits::PERIODS;
 use crate::summary::CLIENT;
+use crate::thresholds::*;
 use crate::timeline::OWN_TIME;
 
-/// A latency with a smaller shift may have drifted.
-const FAINT_SHIFT: f64 = 0.25;
-/// Twice the log-likelihood that tells two borders apart.
-const DISTINCT_LIKELIHOOD: f64 = 10.0;
-/// With less of it, a change may be chance, however harmful it looks.
-const CERTAIN_LIKELIHOOD: f64 = 40.0;
-/// Occurrences of one change differ by at most this factor in their harm to a request.
-const SIMILAR_HARM: f64 = 3.0;
-
 /// Rises that begin and end together.
-pub(super) struct Episode<'t> {
+pub(crate) struct Episode<'t> {
     /// The one with the most precise times comes first.
     pub signs: Vec<Sign<'t>>,
     /// The position of the one that is most likely at the origin.
@@ -47,18 +37,12 @@ impl<'t> Episode<'t> {
     }
 
     /// Returns its rises with their positions, except small ones that coincide with an outage, and the silence that follows from it.
-    fn main_signs(&self) -> impl Iterator<Item = (usize, &Sign<'t>)> {
-        let alike = self
-            .signs
-            .iter()
-            .enumerate()
-            .filter(|(_, sign)| sign.is_brief == self.timing().is_brief);
-        let errors = alike
-            .clone()
-            .filter(|(_, sign)| sign.has_request_outcomes());
-        let outage = errors
-            .map(|(_, sign)| sign.harm_per_second())
-            .fold(0.0, f64::max);
+    pub fn main_signs(&self) -> impl Iterator<Item = (usize, &Sign<'t>)> {
+        let all = self.signs.iter().enumerate();
+        let alike = all.filter(|(_, sign)| sign.is_brief == self.timing().is_brief);
+        let errors =
+            (alike.clone().map(|(_, sign)| sign)).filter(|sign| sign.has_request_outcomes());
+        let outage = errors.map(Sign::harm_per_second).fold(0.0, f64::max);
         alike.filter(move |(_, sign)| match sign.is_silence {
             true => sign.harm_per_second() >= 2.0 * outage,
             false => {
@@ -67,38 +51,11 @@ impl<'t> Episode<'t> {
         })
     }
 
-    /// Takes the times of an outage whose errors precede a more precise but small rise. They would be in the baseline otherwise.
-    fn date_by_outage(&mut self) {
-        let is_earlier = |sign: &Sign<'_>| {
-            let (start, end) = (sign.period.start, self.period().start);
-            sign.is_lasting == self.timing().is_lasting
-                && sign.rise.signal == Signal::Errors
-                && start < end
-                && sign.track.during(&[Period { start, end }]).failed > 1.0
-        };
-        let first = self
-            .main_signs()
-            .find(|(at, sign)| *at == 0 || is_earlier(sign));
-        let at = first.map_or(0, |(at, _)| at);
-        self.signs.swap(0, at);
-    }
-
-    /// In an outage, an error that most requests survive only happens to be in the same traces.
-    fn choose_lead(&mut self) {
-        let fatal_share = |sign: &Sign<'_>| {
-            (sign.has_request_outcomes() && !sign.is_of_requests)
-                .then(|| (sign.added_failures() / sign.rise.height()).min(1.0))
-        };
-        let is_outage = self
-            .main_signs()
-            .any(|(_, sign)| fatal_share(sign) > Some(0.5));
-        let strength = |sign: &Sign<'_>| {
-            sign.strength() * fatal_share(sign).filter(|_| is_outage).unwrap_or(1.0)
-        };
-        let strongest = self
-            .main_signs()
-            .max_by(|a, b| strength(a.1).total_cmp(&strength(b.1)));
-        self.lead = strongest.map_or(0, |(at, _)| at);
+    /// Makes the strongest of its main rises the lead, and returns whether that is another one.
+    pub fn choose_lead(&mut self, strength: impl Fn(&Sign<'t>) -> f64) -> bool {
+        let strongest = (self.main_signs()).max_by(|a, b| strength(a.1).total_cmp(&strength(b.1)));
+        let lead = strongest.map_or(0, |(at, _)| at);
+        std::mem::replace(&mut self.lead, lead) != lead
     }
 
     /// Returns the rise that is most likely at the origin.
@@ -108,10 +65,7 @@ impl<'t> Episode<'t> {
 
     /// Returns its harm to the requests of one second. Each operation above a fault has the same requests, so they do not add up.
     pub fn harm_per_second(&self) -> f64 {
-        self.signs
-            .iter()
-            .map(Sign::harm_per_second)
-            .fold(0.0, f64::max)
+        (self.signs.iter().map(Sign::harm_per_second)).fold(0.0, f64::max)
     }
 
     pub fn total_harm(&self) -> f64 {
@@ -119,9 +73,9 @@ impl<'t> Episode<'t> {
     }
 
     pub fn is_certain(&self) -> bool {
-        self.signs.iter().any(|sign| {
-            sign.likelihood >= CERTAIN_LIKELIHOOD || sign.rise.evidence >= CERTAIN_EVIDENCE
-        })
+        self.signs
+            .iter()
+            .any(|sign| sign.likelihood >= CERTAIN_LIKELIHOOD || sign.rise.evidence >= CERTAIN_Z)
     }
 
     /// Returns whether the own work of several services has slowed, as on a busy host.
@@ -143,28 +97,18 @@ impl<'t> Episode<'t> {
         // A thin tail hardly moves the logarithms.
         lead.rise.shift() < FAINT_SHIFT
             && (lead.rise.signal == Signal::Errors
-                || 2.0 * lead.added < lead.track.mean_value(lead.rise.signal, lead.rise.sides[0]))
+                || 2.0 * lead.added
+                    < lead
+                        .track
+                        .mean_value(lead.rise.signal, lead.rise.sides.baseline))
     }
 
     /// Returns an estimate, which a ranking replaces.
     pub fn severity(&self) -> Severity {
-        let severity = self
-            .signs
-            .iter()
-            .map(Sign::severity)
-            .max()
-            .unwrap_or(Severity::Harmless);
-        let harm = self
-            .signs
-            .iter()
-            .map(Sign::harm_per_request)
-            .fold(0.0, f64::max);
-        let (timing, has_errors) = (
-            self.timing(),
-            self.signs
-                .iter()
-                .any(|sign| sign.rise.signal == Signal::Errors),
-        );
+        let (signs, timing) = (self.signs.iter(), self.timing());
+        let severity = (signs.clone().map(Sign::severity)).fold(Severity::Harmless, Ord::max);
+        let harm = (signs.clone().map(Sign::harm_per_request)).fold(0.0, f64::max);
+        let has_errors = signs.clone().any(|sign| sign.rise.signal == Signal::Errors);
         let is_small = if timing.is_brief {
             harm < PAUSE_TIME
         } else {
@@ -188,10 +132,9 @@ impl<'t> Episode<'t> {
     }
 
     /// Returns whether it has a rise of the same operation and signal.
-    pub fn has_rise_like(&self, other: &Sign<'_>) -> bool {
-        self.signs
-            .iter()
-            .any(|own| (own.operation, own.rise.signal) == (other.operation, other.rise.signal))
+    pub fn has_rise_like(&self, other: &Sign<'t>) -> bool {
+        let key = |sign: &Sign<'t>| (sign.operation, sign.rise.signal);
+        self.signs.iter().any(|own| key(own) == key(other))
     }
 
     /// Returns whether it is an earlier occurrence of another episode.
@@ -221,17 +164,15 @@ impl<'t> Episode<'t> {
         };
         self.signs.iter().filter(is_large).all(|sign| {
             let then = sign.track.during(&[period]);
-            then.traces < LEAST_TRACES || 3.0 * sign.rise.excess(then) >= sign.rise.height()
+            then.traces < LEAST_TRACES || sign.rise.shows_in(then)
         })
     }
 }
 
 /// Returns whether two rises begin together, and whether they end together.
-pub(super) fn shared_borders(one: &Sign<'_>, other: &Sign<'_>) -> [bool; 2] {
-    let slack = one
-        .track
-        .least_seconds
-        .min(one.period.seconds().min(other.period.seconds()) / 2);
+pub(crate) fn shared_borders(one: &Sign<'_>, other: &Sign<'_>) -> [bool; 2] {
+    let shorter = one.period.seconds().min(other.period.seconds());
+    let slack = one.track.least_seconds.min(shorter / 2);
     let (precise, vague) = if one.uncertainty <= other.uncertainty {
         (one, other)
     } else {
@@ -244,13 +185,9 @@ pub(super) fn shared_borders(one: &Sign<'_>, other: &Sign<'_>) -> [bool; 2] {
             || distance <= tolerance + vague.uncertainty
                 && vague.track.preference(&vague.rise, first, second) < DISTINCT_LIKELIHOOD
     };
-    [
-        is_near(one.period.start, other.period.start),
-        is_near(one.period.end, other.period.end)
-            || [one, other]
-                .iter()
-                .all(|sign| sign.is_lasting || sign.is_last()),
-    ]
+    let have_no_end = (one.is_lasting || one.is_last()) && (other.is_lasting || other.is_last());
+    let end_together = is_near(one.period.end, other.period.end) || have_no_end;
+    [is_near(one.period.start, other.period.start), end_together]
 }
 
 /// Returns the episodes, brief ones last.
@@ -281,45 +218,7 @@ pub(super) fn group(mut signs: Vec<Sign<'_>>) -> Vec<Episode<'_>> {
         }
     }
     for episode in &mut episodes {
-        episode.date_by_outage();
-        episode.choose_lead();
+        episode.choose_lead(Sign::strength);
     }
-    // An operation above two faults that touch rises with the one, and falls with the other.
-    let strengths: Vec<f64> = episodes
-        .iter()
-        .map(|episode| episode.lead().strength())
-        .collect();
-    let is_echo = |(own, strength): (&Episode<'_>, &f64)| {
-        let sharing = |border: usize| {
-            let stronger = episodes
-                .iter()
-                .zip(&strengths)
-                .filter(move |(_, other)| *other > strength)
-                .map(|(other, _)| other.timing());
-            stronger.filter(move |other| {
-                !other.is_brief
-                    && other.rise.signal == own.timing().rise.signal
-                    && shared_borders(own.timing(), other)[border]
-            })
-        };
-        // It may also show just a part of one.
-        let is_part = own
-            .signs
-            .iter()
-            .all(|sign| sign.has_calls && matches!(sign.coverage, Coverage::Traces { .. }))
-            && sharing(1).any(|whole| whole.period.start < own.period().start);
-        is_part
-            || sharing(0).any(|first| {
-                sharing(1).any(|last| {
-                    last.period.start <= first.period.end + 2 * first.track.least_seconds
-                })
-            })
-    };
-    let echoes: Vec<bool> = episodes.iter().zip(&strengths).map(is_echo).collect();
     episodes
-        .into_iter()
-        .zip(echoes)
-        .filter(|(_, is_echo)| !is_echo)
-        .map(|(episode, _)| episode)
-        .collect()
 }

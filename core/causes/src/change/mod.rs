@@ -2,16 +2,15 @@
 
 mod deploys;
 mod early_outage;
-mod episodes;
+pub(crate) mod episodes;
 mod recurrence;
 mod report;
-mod rises;
-mod search;
+pub(crate) mod rises;
+pub(crate) mod search;
 mod segments;
 mod sides;
 mod silence;
-mod tails;
-mod track;
+pub(crate) mod track;
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -22,25 +21,17 @@ pub use self::deploys::Deploy;
 use self::early_outage::RequestTracks;
 use self::episodes::Episode;
 pub use self::report::{ChangeReport, Signal};
-use self::search::Sign;
 pub use self::sides::{Period, Side};
 use self::track::Track;
-use crate::harm::{NOISE_TIME, Severity};
-use crate::limits::{CHANGES, MINOR_CHANGES};
+use crate::harm::Severity;
+use crate::limits::{CHANGES, MINOR_CHANGES, RANKINGS};
 use crate::record::PLACE_ATTRIBUTES;
 use crate::report::{Report, Status};
+use crate::rules::{self, RuleLog, Rules};
+use crate::sides::Sides;
 use crate::summary::{Operation, Summary};
+use crate::thresholds::*;
 use crate::timeline::{OWN_TIME, QUEUE_TIME};
-
-/// A change that has ended within so many seconds is as urgent as a lasting one with a tenth of its harm.
-const JUST_ENDED_SECONDS: u64 = 120;
-const JUST_ENDED_WEIGHT: f64 = 0.1;
-/// The same for a backlog, which has left no message unprocessed.
-const DRAINED_WEIGHT: f64 = 0.01;
-/// Changes that are ranked for one request, at most.
-const RANKINGS: usize = 3;
-/// With this share of a change, a version has all of it.
-const WHOLE_SHARE: f64 = 0.95;
 
 /// What a timeline has of the selected traces.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -62,9 +53,7 @@ impl Coverage {
     }
 
     fn is_selected(self) -> bool {
-        self != Self::Spans {
-            has_other_traces: true,
-        }
+        !matches!(self, Self::Spans { has_other_traces } if has_other_traces)
     }
 }
 
@@ -83,8 +72,7 @@ enum Urgency {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Change {
     pub report: ChangeReport,
-    /// The baseline, and the observed time.
-    pub sides: [Side; 2],
+    pub sides: Sides<Side>,
     /// The new versions of all services around its start, nearest first.
     pub deploys: Vec<Deploy>,
     /// A spanset filter of TraceQL for its operation.
@@ -93,6 +81,8 @@ pub struct Change {
     pub is_in_sample: bool,
     /// Chance does not explain it. Otherwise it is only the most likely time.
     pub is_clear: bool,
+    /// The rules that have changed something in the search of its range.
+    pub(crate) applied_rules: BTreeSet<&'static str>,
     pub(crate) is_brief: bool,
     pub(crate) is_faint: bool,
     /// In a range with pauses or bursts, a slow tail counts only in these services, where the timeline shows that it lasts.
@@ -123,6 +113,7 @@ struct Searched<'t> {
     requests: RequestTracks,
     data: Period,
     episodes: Vec<Episode<'t>>,
+    applied_rules: BTreeSet<&'static str>,
 }
 
 fn urgency(episode: &Episode<'_>, data: Period) -> Urgency {
@@ -146,18 +137,31 @@ fn urgency(episode: &Episode<'_>, data: Period) -> Urgency {
 
 /// Searches summaries of [`Recorder::of_timeline`](crate::Recorder::of_timeline), of which the first has [`Coverage::Traces`].
 pub fn find_changes(timelines: &[(Summary, Coverage)]) -> Changes {
-    let Some(data) = timelines
-        .first()
-        .and_then(|(first, _)| search::extent(&first.timeline))
-    else {
-        return Changes::default();
-    };
-    let searched = Searched {
-        timelines,
-        data,
-        requests: RequestTracks::new(&timelines[0].0.timeline, data),
-        episodes: episodes::group(search::clear_signs(timelines, data)),
-    };
+    Rules::ALL.find_changes(timelines)
+}
+
+impl Rules {
+    /// Does what [`find_changes`] does, with these rules.
+    pub fn find_changes(self, timelines: &[(Summary, Coverage)]) -> Changes {
+        let Some(data) = (timelines.first()).and_then(|first| search::extent(&first.0.timeline))
+        else {
+            return Changes::default();
+        };
+        let mut log = RuleLog::new(self, BTreeSet::new());
+        let mut episodes = episodes::group(search::clear_signs(timelines, data, &mut log));
+        log.apply(rules::EPISODES, |rule| rule(&mut episodes));
+        Changes(most_urgent_changes(&Searched {
+            timelines,
+            data,
+            requests: RequestTracks::new(&timelines[0].0.timeline, data),
+            episodes,
+            applied_rules: log.applied,
+        }))
+    }
+}
+
+fn most_urgent_changes(searched: &Searched<'_>) -> Vec<Change> {
+    let data = searched.data;
     let mut newest_first = Vec::from_iter(&searched.episodes);
     // A mere pause is left out of the comparisons, but not reported.
     newest_first.retain(|episode| {
@@ -167,10 +171,7 @@ pub fn find_changes(timelines: &[(Summary, Coverage)]) -> Changes {
     newest_first.cold_sort_by_key(|episode| Reverse(episode.period()));
     let mut latest: Vec<(&Episode<'_>, Vec<&Episode<'_>>)> = Vec::new();
     for episode in newest_first {
-        match latest
-            .iter_mut()
-            .find(|(later, _)| episode.recurs_as(later))
-        {
+        match latest.iter_mut().find(|later| episode.recurs_as(later.0)) {
             Some((_, earlier)) => earlier.insert(0, episode),
             None => latest.push((episode, Vec::new())),
         }
@@ -189,146 +190,123 @@ pub fn find_changes(timelines: &[(Summary, Coverage)]) -> Changes {
     });
     let mut minor = 0..MINOR_CHANGES;
     latest.retain(|(episode, _)| !episode.is_minor() || minor.next().is_some());
-    let mut changes = Vec::from_iter(
-        latest
-            .into_iter()
-            .take(CHANGES)
-            .map(|(episode, earlier)| searched.change(episode, &earlier)),
-    );
+    latest.truncate(CHANGES);
+    let mut changes = Vec::from_iter(latest.iter().map(|one| searched.change(one.0, &one.1)));
     if changes.iter().all(|change| change.is_brief) {
         changes.splice(..0, searched.likeliest_change());
     }
-    Changes(changes)
+    changes
 }
 
 impl Searched<'_> {
-    fn change(&self, episode: &Episode<'_>, earlier: &[&Episode<'_>]) -> Change {
-        let (
-            timing,
-            Sign {
-                operation,
-                track,
-                durations,
-                rise,
-                ..
-            },
-        ) = (episode.timing(), episode.lead());
-        let mut period = timing.period;
-        let deploys = deploys::around(self.timelines, period.start);
-        let mut own_deploys = deploys.clone();
-        own_deploys.retain(|deploy| {
-            let distance =
-                |episode: &Episode<'_>| episode.period().start.abs_diff(deploy.first_seen_at);
+    /// Returns those of some deploys that are no nearer to another change of their service than to this episode.
+    fn own_deploys(&self, episode: &Episode<'_>, mut deploys: Vec<Deploy>) -> Vec<Deploy> {
+        deploys.retain(|deploy| {
+            let distance = |one: &Episode<'_>| one.period().start.abs_diff(deploy.first_seen_at);
             !self.episodes.iter().any(|other| {
                 distance(other) < distance(episode)
                     && !other.is_minor()
                     && *other.lead().operation.service == *deploy.service
             })
         });
-        let deploy = own_deploys
-            .iter()
-            .find(|deploy| *deploy.service == *operation.service)
-            .cloned();
+        deploys
+    }
+
+    fn change(&self, episode: &Episode<'_>, earlier: &[&Episode<'_>]) -> Change {
+        let (timing, lead, mut period) = (episode.timing(), episode.lead(), episode.period());
+        let spans = search::with_kind(
+            lead.operation,
+            lead.operation.kind & !(OWN_TIME | QUEUE_TIME),
+        );
+        let deploys = deploys::around(self.timelines, period.start);
+        let own_deploys = self.own_deploys(episode, deploys.clone());
+        let deploy = (own_deploys.iter()).find(|deploy| *deploy.service == *spans.service);
         // One slow request before a restart moves the estimate by the whole downtime.
-        let third =
-            timing.track.seconds[(timing.rise.stretch.start + 2).min(timing.rise.stretch.end - 1)];
-        if let Some(deploy) = deploy.as_ref().filter(|deploy| {
-            (period.start..=third).contains(&deploy.first_seen_at) && timing.track.width == 1
-        }) {
+        let stretch = &timing.rise.stretch;
+        let third = timing.track.seconds[(stretch.start + 2).min(stretch.end - 1)];
+        if let Some(deploy) = deploy.filter(|_| timing.track.width == 1)
+            && (period.start..=third).contains(&deploy.first_seen_at)
+        {
             period.start = deploy.first_seen_at;
         }
-        let spans = Operation {
-            kind: operation.kind & !(OWN_TIME | QUEUE_TIME),
-            ..Operation::clone(operation)
-        };
-        let sides = sides::choose(
-            episode,
-            period,
-            &self.episodes,
-            self.requests.early_outage(period.start),
-            self.data,
-        );
-        let (shown, totals) = match durations {
-            Some(whole) => (
-                whole,
-                sides.each_ref().map(|side| whole.during(&side.periods)),
-            ),
-            None if sides[0].extent().start > self.data.start
-                && track.during(&sides[0].periods).traces >= 1.0 =>
-            {
-                (track, [track.during(&sides[0].periods), rise.sides[1]])
-            }
-            None => (track, rise.sides),
-        };
-        let [baseline, observed] = totals.map(|side| shown.value(rise.signal, side));
-        let [baseline_mean, observed_mean] = totals.map(|side| shown.mean_value(rise.signal, side));
+        let sides = self.sides(episode, period);
         // One that goes on is on both sides, and hides nothing.
-        let hidden_harm = |other: &Episode<'_>| {
-            other.harm_per_second()
-                * (sides[0].share_within(other.period()) - sides[1].share_within(other.period()))
-        };
-        let has_harmed_baseline = self
-            .episodes
-            .iter()
-            .any(|other| !other.is_minor() && 2.0 * hidden_harm(other) > episode.harm_per_second());
+        let has_harmed_baseline = self.episodes.iter().any(|other| {
+            let shares = sides.as_ref().map(|side| side.share_within(other.period()));
+            let hidden_harm = other.harm_per_second() * (shares.baseline - shares.observed);
+            !other.is_minor() && 2.0 * hidden_harm > episode.harm_per_second()
+        });
         let is_noisy = self.episodes.iter().any(|other| other.timing().is_brief);
-        let affected = BTreeSet::from_iter(
-            episode
-                .signs
-                .iter()
-                .map(|sign| sign.operation.service.clone()),
-        );
+        let signs = || episode.signs.iter();
+        let affected = BTreeSet::from_iter(signs().map(|sign| sign.operation.service.clone()));
+        let mut sampled = self.timelines[0].0.timeline.series.keys();
         Change {
             report: ChangeReport {
-                changed_at: period.start,
-                ended_at: (!timing.is_lasting).then_some(period.end),
-                signal: rise.signal,
-                service: spans.service.to_string(),
-                operation: spans.name.to_string(),
-                kind: spans.kind_name().to_owned(),
-                baseline,
-                observed,
-                baseline_mean,
-                observed_mean,
-                silent: episode.lead().is_silence,
-                minor: episode.is_minor(),
                 earlier: earlier.iter().map(|one| one.period()).collect(),
-                deploy,
-                message: String::new(),
-                series: shown.chart(rise.signal, Track::value),
-                mean_series: if rise.signal == Signal::Errors {
-                    Vec::new()
-                } else {
-                    shown.chart(rise.signal, Track::mean_value)
-                },
+                deploy: deploy.cloned(),
+                ..self.report(episode, &spans, period, &sides)
             },
             sides,
             has_harmed_baseline,
-            has_silence: episode.signs.iter().any(|sign| sign.is_silence),
+            has_silence: signs().any(|sign| sign.is_silence),
             harm_per_second: episode.harm_per_second(),
             real_tails: is_noisy.then(|| affected.clone()),
             affected,
             deploys,
-            filter: match episode.lead().is_silence {
+            filter: match lead.is_silence {
                 true => "{}".to_owned(),
                 false => format!("{{ {} }}", spans.conditions(false)),
             },
-            is_in_sample: self.timelines[0]
-                .0
-                .timeline
-                .series
-                .keys()
-                .any(|series| series.0.service == spans.service),
+            is_in_sample: sampled.any(|series| series.0.service == spans.service),
             is_clear: true,
+            applied_rules: self.applied_rules.clone(),
             is_brief: timing.is_brief,
             is_faint: episode.is_faint(),
-            is_listed: episode
-                .signs
-                .iter()
-                .any(|sign| sign.coverage.is_selected() && !sign.is_silence),
+            is_listed: signs().any(|sign| sign.coverage.is_selected() && !sign.is_silence),
             urgency: urgency(episode, self.data),
             own_deploys,
             occurrences: self.occurrences(episode, earlier),
+        }
+    }
+
+    /// Returns the times and the values of an episode, which shows most clearly in the `spans` of an operation.
+    fn report(
+        &self,
+        episode: &Episode<'_>,
+        spans: &Operation,
+        period: Period,
+        sides: &Sides<Side>,
+    ) -> ChangeReport {
+        let (lead, signal) = (episode.lead(), episode.lead().rise.signal);
+        let shown = lead.durations.as_ref().unwrap_or(&lead.track);
+        let mut totals = sides.as_ref().map(|side| shown.during(&side.periods));
+        if lead.durations.is_none() {
+            totals.observed = lead.rise.sides.observed;
+            if sides.baseline.extent().start <= self.data.start || totals.baseline.traces < 1.0 {
+                totals.baseline = lead.rise.sides.baseline;
+            }
+        }
+        ChangeReport {
+            changed_at: period.start,
+            ended_at: (!episode.timing().is_lasting).then_some(period.end),
+            signal,
+            service: spans.service.to_string(),
+            operation: spans.name.to_string(),
+            kind: spans.kind_name().to_owned(),
+            baseline: shown.value(signal, totals.baseline),
+            observed: shown.value(signal, totals.observed),
+            baseline_mean: shown.mean_value(signal, totals.baseline),
+            observed_mean: shown.mean_value(signal, totals.observed),
+            silent: lead.is_silence,
+            minor: episode.is_minor(),
+            earlier: Vec::new(),
+            deploy: None,
+            message: String::new(),
+            series: shown.chart(signal, Track::value),
+            mean_series: match signal {
+                Signal::Errors => Vec::new(),
+                Signal::Latency | Signal::QueueTime => shown.chart(signal, Track::mean_value),
+            },
         }
     }
 
@@ -336,15 +314,11 @@ impl Searched<'_> {
         let (sign, is_of_service) = search::likeliest_sign(&self.timelines[0], self.data)?;
         // A known burst would explain it.
         let is_short = sign.period.seconds() < 4 * search::least_seconds(self.data);
-        if is_short
-            && self.episodes.iter().any(|brief| {
-                brief
-                    .signs
-                    .iter()
-                    .any(|own| own.rise.signal == sign.rise.signal)
-                    && brief.period().overlap(sign.period) > 0
-            })
-        {
+        let is_known = |brief: &Episode<'_>| {
+            let mut signals = brief.signs.iter().map(|own| own.rise.signal);
+            brief.period().overlap(sign.period) > 0 && signals.any(|own| own == sign.rise.signal)
+        };
+        if is_short && self.episodes.iter().any(is_known) {
             return None;
         }
         let mut change = self.change(&Episode::new(sign), &[]);
@@ -353,7 +327,7 @@ impl Searched<'_> {
         }
         change.real_tails.iter_mut().for_each(BTreeSet::clear);
         // Most healthy ranges have one, so it gets no larger sample.
-        change.sides.iter_mut().for_each(|side| side.rate = 0.0);
+        (change.sides.baseline.rate, change.sides.observed.rate) = (0.0, 0.0);
         Some(Change {
             is_clear: false,
             is_listed: false,
@@ -389,22 +363,13 @@ impl Changes {
             return false;
         }
         (change.is_listed, change.report.minor) = (true, ranking.minor);
-        let place = |deploy: &Deploy| {
-            ranking
-                .causes
-                .iter()
-                .position(|cause| cause.service == deploy.service)
-        };
-        change
-            .deploys
-            .cold_sort_by_key(|deploy| place(deploy).unwrap_or(usize::MAX));
+        let causes = || ranking.causes.iter().map(|cause| &cause.service);
+        let place = |deploy: &Deploy| causes().position(|cause| *cause == deploy.service);
+        (change.deploys).cold_sort_by_key(|deploy| place(deploy).unwrap_or(usize::MAX));
         let first = &ranking.causes[0];
         let has_part = |deploy: &&Deploy| {
-            deploy.service == first.service
-                || first
-                    .findings
-                    .iter()
-                    .any(|finding| finding.service == deploy.service)
+            let mut services = first.findings.iter().map(|finding| &finding.service);
+            deploy.service == first.service || services.any(|service| *service == deploy.service)
         };
         let of_affected = || {
             change.own_deploys.iter().find(|deploy| {
@@ -438,25 +403,16 @@ impl Changes {
         let largest = larger.max_by(|a, b| a.harm_per_second.total_cmp(&b.harm_per_second));
         let largest =
             largest.map(|other| format!(" The most harmful one: {}", other.report.message));
-        let all = Vec::from_iter(
-            self.0
-                .into_iter()
-                .filter(|change| change.is_listed)
-                .take(CHANGES)
-                .map(|change| change.report),
-        );
+        let listed = self.0.into_iter().filter(|change| change.is_listed);
+        let all = Vec::from_iter(listed.take(CHANGES).map(|change| change.report));
         ranking.message += &all[0].history();
         let others = all[1..].iter().filter(|other| !other.minor);
-        ranking.message += &match (
-            others.clone().count(),
-            others.filter(|other| other.ended_at.is_none()).count(),
-        ) {
-            (0, _) => String::new(),
-            (count, lasting) => format!(
-                " Other changes in this range: {lasting} lasting, {} ended.",
-                count - lasting
-            ),
-        };
+        let ended = others.clone().filter(|one| one.ended_at.is_some()).count();
+        let lasting = others.count() - ended;
+        if lasting + ended > 0 {
+            ranking.message +=
+                &format!(" Other changes in this range: {lasting} lasting, {ended} ended.");
+        }
         ranking.message += &largest.unwrap_or_default();
         all
     }

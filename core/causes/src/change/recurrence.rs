@@ -3,14 +3,11 @@
 
 use super::episodes::Episode;
 use super::{Change, Changes, Searched, Urgency};
+use crate::limits::RANKED_OCCURRENCES;
 use crate::report::{Cause, FindingDetail, Report};
 use crate::summary::{CLIENT, PRODUCER};
+use crate::thresholds::EQUAL_SCORE;
 use crate::timeline::OWN_TIME;
-
-/// The earlier occurrences of one change that are ranked, at most.
-const RANKED_OCCURRENCES: usize = 4;
-/// A cause with this share of the first score is as likely.
-const EQUAL_SCORE: f64 = 0.5;
 
 impl Searched<'_> {
     /// Returns the latest of the earlier occurrences of an episode, if they may need a ranking. The older ones go with the first.
@@ -78,13 +75,9 @@ impl Changes {
     /// Returns the position of the change to explain, among a ranked one and those that were separated from it.
     pub fn most_urgent(&self, at: usize, separated: &[usize]) -> usize {
         let harm = |at: &usize| {
-            let Change {
-                report,
-                harm_per_second,
-                ..
-            } = &self.0[*at];
+            let (report, per_second) = (&self.0[*at].report, self.0[*at].harm_per_second);
             let end = report.ended_at.filter(|_| !report.minor);
-            harm_per_second * end.map_or(0, |end| end.saturating_sub(report.changed_at)) as f64
+            per_second * end.map_or(0, |end| end.saturating_sub(report.changed_at)) as f64
         };
         let all = separated.iter().copied().chain([at]);
         let most_harmful = all.max_by(|a, b| harm(a).total_cmp(&harm(b)));
@@ -97,11 +90,7 @@ impl Changes {
 impl Change {
     /// Returns the seconds from a time to its start, or to that of an occurrence that a response may have listed on its own.
     pub(super) fn distance_from(&self, time: u64) -> u64 {
-        let earlier = self
-            .report
-            .earlier
-            .iter()
-            .map(|one| one.start.abs_diff(time));
+        let earlier = (self.report.earlier.iter()).map(|one| one.start.abs_diff(time));
         earlier.fold(self.report.changed_at.abs_diff(time), u64::min)
     }
 }

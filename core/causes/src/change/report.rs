@@ -4,8 +4,8 @@ use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
 use super::{Deploy, Period};
-use crate::describe::{duration, percent, service_name};
-use crate::report::SECOND;
+use crate::sentences::{duration, percent, service_name};
+use crate::sums::SECOND;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -64,29 +64,18 @@ impl ChangeReport {
             format!(" and ended at {}.", time(end))
         });
         if let Some(first) = self.earlier.first() {
-            text += &format!(
-                " It recurs: {} times since {}.",
-                self.earlier.len() + 1,
-                time(first.start)
-            );
+            let (count, since) = (self.earlier.len() + 1, time(first.start));
+            text += &format!(" It recurs: {count} times since {since}.");
         }
-        if let Some(Deploy {
-            service,
-            version,
-            first_seen_at,
-            rollback,
-        }) = &self.deploy
-        {
-            text += &format!(
-                " Version {version} of {} {} at {}.",
-                service_name(service),
-                if *rollback {
-                    "came back"
-                } else {
-                    "first appeared"
-                },
-                time(*first_seen_at)
-            );
+        if let Some(deploy) = &self.deploy {
+            let (version, service) = (&deploy.version, service_name(&deploy.service));
+            let event = if deploy.rollback {
+                "came back"
+            } else {
+                "first appeared"
+            };
+            let at = time(deploy.first_seen_at);
+            text += &format!(" Version {version} of {service} {event} at {at}.");
         }
         text
     }

@@ -6,25 +6,18 @@ use std::ops::Range;
 use vivace_sort::ColdSort;
 
 use super::segments::median;
-use super::track::{LEAST_TRACES, Totals, Track};
+use super::track::{Totals, Track};
 use super::{Period, Signal};
-use crate::statistics::{LEAST_ADDED_ERRORS, LEAST_SHIFT};
-
-/// Twice the log-likelihood with which a rise begins, and ends.
-const BEGINS: f64 = 9.0;
-const ENDS: f64 = 12.0;
-/// Short rises in a row that are one fault.
-const FLAPS: usize = 4;
-/// A larger shift is no drift.
-const BEYOND_DRIFT: f64 = 0.5;
+use crate::sides::Sides;
+use crate::thresholds::*;
 
 /// A stretch of a track that is above the level before it.
 #[derive(Clone)]
-pub(super) struct Rise {
+pub(crate) struct Rise {
     pub signal: Signal,
     pub stretch: Range<usize>,
     /// The time before it and its own, both without further rises.
-    pub sides: [Totals; 2],
+    pub sides: Sides<Totals>,
     /// The seconds of the further rises within it.
     nested_seconds: u64,
     is_nested: bool,
@@ -33,7 +26,7 @@ pub(super) struct Rise {
 }
 
 impl Rise {
-    pub fn new(signal: Signal, stretch: Range<usize>, sides: [Totals; 2]) -> Self {
+    pub fn new(signal: Signal, stretch: Range<usize>, sides: Sides<Totals>) -> Self {
         Self {
             signal,
             stretch,
@@ -46,17 +39,24 @@ impl Rise {
 
     /// Returns by how much some traces are above its baseline.
     pub fn excess(&self, totals: Totals) -> f64 {
-        totals.level(self.signal) - self.sides[0].level(self.signal)
+        totals.level(self.signal) - self.sides.baseline.level(self.signal)
     }
 
     pub fn height(&self) -> f64 {
-        self.excess(self.sides[1])
+        self.excess(self.sides.observed)
+    }
+
+    /// Returns whether some traces have a third of its height.
+    pub fn shows_in(&self, totals: Totals) -> bool {
+        3.0 * self.excess(totals) >= self.height()
     }
 
     /// Returns the logarithm of the factor by which it has grown, which compares among signals.
     pub fn shift(&self) -> f64 {
         match self.signal {
-            Signal::Errors => (self.height() / (self.sides[0].level(self.signal) + 0.01)).ln_1p(),
+            Signal::Errors => (self.height()
+                / (self.sides.baseline.level(self.signal) + ERROR_RATIO_OFFSET))
+                .ln_1p(),
             Signal::Latency | Signal::QueueTime => self.height(),
         }
     }
@@ -65,10 +65,9 @@ impl Rise {
 impl Track {
     /// Returns all rises. One that begins abruptly during another is measured from that one's level.
     pub fn rises(&self, signal: Signal) -> Vec<Rise> {
-        let least = if signal == Signal::Errors {
-            LEAST_ADDED_ERRORS
-        } else {
-            LEAST_SHIFT
+        let least = match signal {
+            Signal::Errors => LEAST_ADDED_ERRORS,
+            Signal::Latency | Signal::QueueTime => LEAST_SHIFT,
         };
         let (mut open, mut ended): (Vec<Rise>, Vec<Rise>) = Default::default();
         let mut normal = Totals::default();
@@ -76,34 +75,28 @@ impl Track {
             let segment = self.of(start..end);
             let has_ended = |rise: &mut Rise| {
                 3.0 * rise.excess(segment) < rise.height()
-                    && self.likelihood(signal, [segment, rise.sides[1]]) >= ENDS
+                    && self.likelihood(signal, Sides::new(segment, rise.sides.observed))
+                        >= RISE_ENDS
             };
             while let Some(rise) = open.pop_if(has_ended) {
                 self.end_rise(rise, start, &mut open, &mut ended);
             }
-            let before = open.last().map_or(normal, |outer| outer.sides[1]);
+            let before = open.last().map_or(normal, |outer| outer.sides.observed);
             let is_higher = start > 0
                 && segment.level(signal) - before.level(signal) >= least
-                && self.likelihood(signal, [before, segment]) >= BEGINS;
+                && self.likelihood(signal, Sides::new(before, segment)) >= RISE_BEGINS;
             let is_nested = !open.is_empty();
             match open.last_mut() {
                 Some(outer) if !(is_higher && self.is_step(outer, start, segment)) => {
-                    outer.sides[1] = before + segment
+                    outer.sides.observed = before + segment
                 }
                 None if !(is_higher && self.is_long(0..start)) => normal = normal + segment,
                 _ => {
-                    let mut rise = Rise {
-                        is_nested,
-                        ..Rise::new(signal, start..end, [before, segment])
-                    };
+                    let mut rise = Rise::new(signal, start..end, Sides::new(before, segment));
+                    rise.is_nested = is_nested;
                     if let Some(last) = ended.pop_if(|last| self.continues(last, &rise)) {
-                        rise = Rise {
-                            sides: [
-                                last.sides[0],
-                                last.sides[1] + self.of(last.stretch.end..end),
-                            ],
-                            ..last
-                        };
+                        rise = last;
+                        rise.sides.observed = rise.sides.observed + self.of(rise.stretch.end..end);
                     }
                     open.push(rise);
                 }
@@ -115,28 +108,23 @@ impl Track {
         self.join_flapping(&mut ended, normal);
         // The foot of a larger rise is none.
         ended.retain(|rise| {
-            rise.sides[1].traces >= LEAST_TRACES
+            rise.sides.observed.traces >= LEAST_TRACES
                 && (rise.nested_seconds == 0
                     || self.own_seconds(rise) > self.least_seconds.max(2 * self.width))
         });
-        let faults = ended
-            .iter()
-            .filter(|rise| rise.height() > BEYOND_DRIFT)
-            .map(|rise| rise.stretch.clone());
-        let drift = self.drift(&Vec::from_iter(faults));
+        let faults = ended.iter().filter(|rise| rise.height() > BEYOND_DRIFT);
+        let drift = self.drift(&Vec::from_iter(faults.map(|rise| rise.stretch.clone())));
         for rise in &mut ended {
             // The time after it confirms the baseline, which may be short.
-            let is_above_normal =
-                rise.sides[0].level(signal) - normal.level(signal) > rise.height() / 2.0;
-            let others = if rise.is_nested && is_above_normal {
-                rise.sides[0]
-            } else {
-                normal
+            let is_above_normal = rise.is_nested && -rise.excess(normal) > rise.height() / 2.0;
+            let others = match is_above_normal {
+                true => rise.sides.baseline,
+                false => normal,
             };
-            if rise.is_nested && rise.sides[0].traces < rise.sides[1].traces {
-                rise.sides[0] = others;
+            if rise.is_nested && rise.sides.baseline.traces < rise.sides.observed.traces {
+                rise.sides.baseline = others;
             }
-            rise.evidence = self.deviate(signal, [others, rise.sides[1]], drift);
+            rise.evidence = self.deviate(signal, Sides::new(others, rise.sides.observed), drift);
         }
         ended
     }
@@ -158,16 +146,11 @@ impl Track {
                 continue;
             };
             let mut stretch = first.stretch.start..last.stretch.end;
-            let longest = chain
-                .array_windows()
-                .map(|[one, next]| lull(one, next))
-                .max()
-                .unwrap_or(0);
+            let lulls = chain.array_windows().map(|[one, next]| lull(one, next));
+            let longest = lulls.max().unwrap_or(0);
             let lengths = || chain.iter().map(|rise| self.duration(rise.stretch.clone()));
-            let short = lengths()
-                .filter(|seconds| *seconds < 2 * self.least_seconds)
-                .count();
-            if short < FLAPS
+            let short = lengths().filter(|seconds| *seconds < 2 * self.least_seconds);
+            if short.count() < FLAPS
                 || 4 * lengths().sum::<u64>() < self.duration(stretch.clone())
                 || self.duration(0..stretch.start) < 3 * longest
             {
@@ -177,26 +160,21 @@ impl Track {
                 stretch.end = self.len();
             }
             rises.retain(|rise| !stretch.contains(&rise.stretch.start));
-            rises.push(Rise::new(
-                first.signal,
-                stretch.clone(),
-                [normal, self.of(stretch)],
-            ));
+            let sides = Sides::new(normal, self.of(stretch.clone()));
+            rises.push(Rise::new(first.signal, stretch, sides));
         }
     }
 
     /// Returns twice the log-likelihood by which the traces between two seconds are more like one side of a rise than the other.
     pub fn preference(&self, rise: &Rise, one: u64, other: u64) -> f64 {
-        let between = self.during(&[Period {
-            start: one.min(other),
-            end: one.max(other),
-        }]);
+        let (start, end) = (one.min(other), one.max(other));
+        let between = self.during(&[Period { start, end }]);
         if between.traces < 1.0 {
             return 0.0;
         }
-        (self.likelihood(rise.signal, [rise.sides[0], between])
-            - self.likelihood(rise.signal, [between, rise.sides[1]]))
-        .abs()
+        let above = self.likelihood(rise.signal, Sides::new(rise.sides.baseline, between));
+        let below = self.likelihood(rise.signal, Sides::new(between, rise.sides.observed));
+        (above - below).abs()
     }
 
     fn end_rise(&self, mut rise: Rise, end: usize, open: &mut [Rise], ended: &mut Vec<Rise>) {
@@ -219,12 +197,9 @@ impl Track {
 
     /// Returns whether a segment is a new rise within an `outer` one, rather than its further growth.
     fn is_step(&self, outer: &Rise, start: usize, segment: Totals) -> bool {
-        let recent = self
-            .seconds
-            .partition_point(|second| {
-                second + 2 * self.least_seconds.max(self.width) < self.seconds[start]
-            })
-            .min(start - 1);
+        let is_old =
+            |second: &u64| second + 2 * self.least_seconds.max(self.width) < self.seconds[start];
+        let recent = self.seconds.partition_point(is_old).min(start - 1);
         let step =
             outer.excess(segment) - outer.excess(self.of(recent.max(outer.stretch.start)..start));
         let large = match outer.signal {
@@ -245,32 +220,22 @@ impl Track {
     pub fn is_lasting(&self, rise: &Rise, now: u64) -> bool {
         let seconds = self.duration(rise.stretch.clone());
         // The slowest of the last traces are not complete yet.
-        let typical = self.value(rise.signal, rise.sides[1]);
-        let unfinished = 3.0
-            * match rise.signal {
-                Signal::Errors => 0.0,
-                Signal::Latency => typical,
-                // The last messages of a backlog that has drained have hardly waited.
-                Signal::QueueTime => {
-                    let last_fifth =
-                        rise.stretch.end - rise.stretch.len().div_ceil(5)..rise.stretch.end;
-                    typical.min(self.value(rise.signal, self.of(last_fifth)))
-                }
-            };
-        let since =
-            now.saturating_sub(self.seconds[rise.stretch.end - 1] + self.width) as f64 - unfinished;
-        match rise.stretch.end == self.len() {
-            true => {
-                rise.signal == Signal::QueueTime
-                    || since
-                        < 2.0 * self.least_seconds as f64
-                            + 10.0 * seconds as f64 / rise.stretch.len() as f64
-            }
-            false => {
-                since < self.least_seconds.min(seconds / 2) as f64 / 3.0
-                    || self.is_still_arriving(rise, now)
-            }
+        let typical = self.value(rise.signal, rise.sides.observed);
+        let last_fifth = rise.stretch.end - rise.stretch.len().div_ceil(5)..rise.stretch.end;
+        let unfinished = match rise.signal {
+            Signal::Errors => 0.0,
+            Signal::Latency => typical,
+            // The last messages of a backlog that has drained have hardly waited.
+            Signal::QueueTime => typical.min(self.value(rise.signal, self.of(last_fifth))),
+        };
+        let end = self.seconds[rise.stretch.end - 1] + self.width;
+        let since = now.saturating_sub(end) as f64 - 3.0 * unfinished;
+        if rise.stretch.end < self.len() {
+            let least = self.least_seconds.min(seconds / 2) as f64;
+            return since < least / 3.0 || self.is_still_arriving(rise, now);
         }
+        let ten_gaps = 10.0 * seconds as f64 / rise.stretch.len() as f64;
+        rise.signal == Signal::QueueTime || since < 2.0 * self.least_seconds as f64 + ten_gaps
     }
 
     /// Returns whether the late spans of a rise have kept ending until `now`. Then the newest traces only look healthy, because
@@ -292,28 +257,23 @@ impl Track {
 
     /// Returns what a rise adds to an error ratio, or to mean seconds. One pause within it does not count.
     pub fn added(&self, rise: &Rise) -> f64 {
-        let [before, after] = rise.sides.map(|side| self.mean_value(rise.signal, side));
+        let overall = rise.sides.map(|side| self.mean_value(rise.signal, side));
         let parts = self.parts(rise.stretch.clone(), rise.stretch.len().min(3));
         let mut means =
             Vec::from_iter(parts.map(|part| self.mean_value(rise.signal, self.of(part))));
         means.cold_sort_by(f64::total_cmp);
         let typical = rise.sides.map(|side| self.value(rise.signal, side));
-        (after.min(means[means.len() / 2]) - before)
-            .max(typical[1] - typical[0])
+        (overall.observed.min(means[means.len() / 2]) - overall.baseline)
+            .max(typical.growth())
             .max(0.0)
     }
 
     /// Returns whether most of a stretch shows the rise.
     pub fn is_sustained(&self, rise: &Rise) -> bool {
-        let count = rise
-            .stretch
-            .len()
-            .min(if rise.sides[1].traces < 30.0 { 3 } else { 5 });
+        let is_sparse = rise.sides.observed.traces < 30.0;
+        let count = rise.stretch.len().min(if is_sparse { 3 } else { 5 });
         let parts = self.parts(rise.stretch.clone(), count);
-        2 * parts
-            .filter(|part| 3.0 * rise.excess(self.of(part.clone())) >= rise.height())
-            .count()
-            > count
+        2 * (parts.filter(|part| rise.shows_in(self.of(part.clone())))).count() > count
     }
 
     /// Returns whether a pause or a burst could explain a rise. The smaller it is, the longer it has to last.
@@ -326,7 +286,7 @@ impl Track {
             }
             Signal::Errors | Signal::Latency => rise.shift().clamp(0.4, 1.4),
             Signal::QueueTime => {
-                let wait = self.value(rise.signal, rise.sides[1]);
+                let wait = self.value(rise.signal, rise.sides.observed);
                 // The messages that are still waiting have no spans.
                 if is_lasting {
                     let silence = now.saturating_sub(self.seconds[rise.stretch.end - 1]) as f64;
@@ -346,18 +306,15 @@ impl Track {
     /// Returns the likeliest rise that lasts to the end, if it has more than the `least` evidence.
     pub fn likeliest_rise(&self, signal: Signal, least: f64) -> Option<Rise> {
         let (end, drift) = (self.len(), self.drift(&[]));
-        let sides = |start: usize| [self.of(0..start), self.of(start..end)];
+        let sides = |start: usize| Sides::new(self.of(0..start), self.of(start..end));
         let deviates = Vec::from_iter((0..end).map(|start| {
             match self.is_long(0..start) && self.is_long(start..end) {
                 true => self.deviate(signal, sides(start), drift),
                 false => 0.0,
             }
         }));
-        let evidence = deviates
-            .iter()
-            .copied()
-            .reduce(f64::max)
-            .filter(|best| *best > least)?;
+        let best = deviates.iter().copied().reduce(f64::max);
+        let evidence = best.filter(|best| *best > least)?;
         let start = median(&Vec::from_iter((0..end).map(|start| {
             match deviates[start] >= (0.7 * evidence).min(3.0) {
                 true => self.likelihood(signal, sides(start)),

@@ -5,11 +5,10 @@ use std::ops::Range;
 use vivace_sort::ColdSort;
 
 use super::Signal;
-use super::track::{LEAST_TRACES, Totals, Track};
-
-/// Twice the log-likelihood that a split has to gain with one new border, and with two.
-const PENALTIES: [f64; 2] = [10.0, 22.0];
-const SPLITS: usize = 64;
+use super::track::{Totals, Track};
+use crate::limits::SPLITS;
+use crate::sides::Sides;
+use crate::thresholds::*;
 
 /// A stretch that differs from the rest of a segment.
 struct Split {
@@ -35,33 +34,20 @@ impl Track {
         if one.traces.min(other.traces) < LEAST_TRACES {
             return f64::NEG_INFINITY;
         }
-        self.likelihood(
-            signal,
-            if one.level(signal) < other.level(signal) {
-                [one, other]
-            } else {
-                [other, one]
-            },
-        )
+        match one.level(signal) < other.level(signal) {
+            true => self.likelihood(signal, Sides::new(one, other)),
+            false => self.likelihood(signal, Sides::new(other, one)),
+        }
     }
 
     /// Tries each stretch that lasts to the end, and stretches of growing lengths, a third of a length apart.
     fn best_split(&self, signal: Signal, segment: Range<usize>) -> Option<Split> {
-        let (
-            all,
-            Range {
-                start: first,
-                end: last,
-            },
-        ) = (self.of(segment.clone()), segment.clone());
+        let (all, first, last) = (self.of(segment.clone()), segment.start, segment.end);
         let best = |stretches: &mut dyn Iterator<Item = Range<usize>>| {
             let rated = stretches.map(|inner| {
                 let inside = self.of(inner.clone());
-                (
-                    self.contrast(signal, all - inside, inside)
-                        - PENALTIES[usize::from(inner.end < last)],
-                    inner,
-                )
+                let penalty = SPLIT_PENALTIES[usize::from(inner.end < last)];
+                (self.contrast(signal, all - inside, inside) - penalty, inner)
             });
             rated.max_by(|a, b| a.0.total_cmp(&b.0))
         };
@@ -86,7 +72,8 @@ impl Track {
     /// Returns the borders of the segments, with 0 and the length of the track.
     pub fn borders(&self, signal: Signal) -> Vec<usize> {
         let mut borders = vec![0, self.len()];
-        let mut splits = Vec::from_iter(self.best_split(signal, 0..self.len()));
+        let split = |segment| self.best_split(signal, segment);
+        let mut splits = Vec::from_iter(split(0..self.len()));
         for _ in 0..SPLITS {
             splits.cold_sort_by(|a, b| a.gain.total_cmp(&b.gain));
             let Some(Split { segment, inner, .. }) = splits.pop() else {
@@ -94,11 +81,7 @@ impl Track {
             };
             borders.extend([inner.start, inner.end]);
             let parts = [segment.start..inner.start, inner.end..segment.end, inner];
-            splits.extend(
-                parts
-                    .into_iter()
-                    .filter_map(|part| self.best_split(signal, part)),
-            );
+            splits.extend(parts.into_iter().filter_map(split));
         }
         borders.cold_sort();
         borders.dedup();
@@ -109,9 +92,8 @@ impl Track {
                 self.contrast(signal, self.of(first..border), self.of(border..last))
             };
             if contrast(borders[at]).is_finite() {
-                borders[at] = first
-                    + 1
-                    + median(&Vec::from_iter((first + 1..last).map(contrast))).unwrap_or(0);
+                let contrasts = Vec::from_iter((first + 1..last).map(contrast));
+                borders[at] = first + 1 + median(&contrasts).unwrap_or(0);
             }
         }
         borders

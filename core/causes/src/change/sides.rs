@@ -4,13 +4,12 @@ use serde::{Deserialize, Serialize};
 
 use vivace_sort::ColdSort;
 
+use super::Searched;
 use super::episodes::{Episode, shared_borders};
 use super::search::least_seconds;
 use crate::limits::MIN_TRACES;
-
-/// A side should have so many traces of the changed operation, and enough for so much of twice the log-likelihood.
-const WANTED_TRACES: f64 = 40.0;
-const WANTED_LIKELIHOOD: f64 = 100.0;
+use crate::sides::Sides;
+use crate::thresholds::*;
 
 /// Unix seconds, without the end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -20,14 +19,16 @@ pub struct Period {
 }
 
 impl Period {
+    pub(crate) fn new(start: u64, end: u64) -> Self {
+        Self { start, end }
+    }
+
     pub fn seconds(self) -> u64 {
         self.end.saturating_sub(self.start)
     }
 
-    pub(super) fn overlap(self, other: Self) -> u64 {
-        self.end
-            .min(other.end)
-            .saturating_sub(self.start.max(other.start))
+    pub(crate) fn overlap(self, other: Self) -> u64 {
+        Self::new(self.start.max(other.start), self.end.min(other.end)).seconds()
     }
 }
 
@@ -59,11 +60,8 @@ impl Side {
 
     /// Returns the share of its time that lies within a period.
     pub(super) fn share_within(&self, other: Period) -> f64 {
-        self.periods
-            .iter()
-            .map(|own| own.overlap(other))
-            .sum::<u64>() as f64
-            / self.seconds().max(1) as f64
+        let within: u64 = self.periods.iter().map(|own| own.overlap(other)).sum();
+        within as f64 / self.seconds().max(1) as f64
     }
 
     /// Returns the times between its periods.
@@ -77,16 +75,8 @@ impl Side {
     /// Leaves a period out, if at least so many seconds remain. Returns whether they do.
     fn exclude(&mut self, other: Period, least: u64) -> bool {
         let parts = self.periods.iter().flat_map(|own| {
-            [
-                Period {
-                    end: own.end.min(other.start),
-                    ..*own
-                },
-                Period {
-                    start: own.start.max(other.end),
-                    ..*own
-                },
-            ]
+            let before = Period::new(own.start, own.end.min(other.start));
+            [before, Period::new(own.start.max(other.end), own.end)]
         });
         let rest = Self {
             periods: parts.filter(|part| part.seconds() > 0).collect(),
@@ -100,94 +90,63 @@ impl Side {
     }
 }
 
-/// Returns the baseline and the observed side of an episode that takes the `period`.
-pub(super) fn choose(
-    episode: &Episode<'_>,
-    period: Period,
-    all: &[Episode<'_>],
-    early_outage: Option<Period>,
-    data: Period,
-) -> [Side; 2] {
-    let lead = episode.lead();
-    let (track, stretch) = (&lead.track, &lead.rise.stretch);
-    let wanted = WANTED_TRACES.max(lead.rise.sides[1].traces * WANTED_LIKELIHOOD / lead.likelihood);
-    // If too little time remains to leave out all, the most harmful go first.
-    let mut others = Vec::from_iter(
-        all.iter()
-            .filter(|other| !std::ptr::eq(*other, episode))
-            .map(|other| (other.total_harm(), other)),
-    );
-    others.cold_sort_by(|a, b| b.0.total_cmp(&a.0));
-    let baseline = Period {
-        start: data.start,
-        end: period.start,
-    };
-    [
-        (baseline, 0..stretch.start, 2.0 * wanted),
-        (period, stretch.clone(), wanted),
-    ]
-    .map(|(whole, stretch, wanted)| {
-        let per_second =
-            track.of(stretch).traces / lead.coverage.rate() / whole.seconds().max(1) as f64;
-        let needed = (wanted.min(lead.rise.sides[1].traces / lead.coverage.rate()) / 4.0)
-            .max(1.5 * MIN_TRACES as f64);
-        let (mut side, least) = (
-            Side {
+/// Returns whether another episode is likely a part of the same fault, or only drift, and so stays in the sides of one that takes
+/// the `period`: it began with that one, or is a further rise of the same operation.
+fn stays(other: &Episode<'_>, episode: &Episode<'_>, period: Period) -> bool {
+    let (times, timing) = (other.period(), other.timing());
+    let began_with_it = shared_borders(timing, episode.timing())[0]
+        && 2 * times.overlap(period) > times.seconds().min(period.seconds());
+    let is_further_rise = times.start > period.start
+        && episode.timing().is_lasting
+        && timing.is_lasting
+        && episode.has_rise_like(other.lead());
+    !timing.is_brief && (other.is_faint() || began_with_it) || is_further_rise
+}
+
+impl Searched<'_> {
+    /// Returns the sides of an episode that takes the `period`.
+    pub(super) fn sides(&self, episode: &Episode<'_>, period: Period) -> Sides<Side> {
+        let (lead, data) = (episode.lead(), self.data);
+        let (stretch, traces) = (&lead.rise.stretch, lead.rise.sides.observed.traces);
+        let wanted = WANTED_TRACES.max(traces * WANTED_LIKELIHOOD / lead.likelihood);
+        let others = (self.episodes.iter())
+            .filter(|one| !std::ptr::eq(*one, episode) && !stays(one, episode, period));
+        // If too little time remains to leave out all, the most harmful go first.
+        let mut others = Vec::from_iter(others.map(|other| (other.total_harm(), other.timing())));
+        others.cold_sort_by(|a, b| b.0.total_cmp(&a.0));
+        let early_outage = self.requests.early_outage(period.start);
+        let before = Period::new(data.start, period.start);
+        let baseline = (before, 0..stretch.start, 2.0 * wanted);
+        Sides::new(baseline, (period, stretch.clone(), wanted)).map(|(whole, stretch, wanted)| {
+            let rate = lead.coverage.rate();
+            let per_second = lead.track.of(stretch).traces / rate / whole.seconds().max(1) as f64;
+            let needed = (wanted.min(traces / rate) / 4.0).max(1.5 * MIN_TRACES as f64);
+            let least = least_seconds(data).max((needed / per_second) as u64);
+            let mut side = Side {
                 periods: vec![whole],
                 rate: 1.0,
                 share: 1.0,
                 is_open: false,
-            },
-            least_seconds(data).max((needed / per_second) as u64),
-        );
-        if let Some(outage) = early_outage {
-            side.exclude(outage, least);
-        }
-        for (_, other) in &others {
-            let (times, margin) = (
-                other.period(),
-                other.timing().uncertainty.min(least_seconds(data)),
-            );
-            // What began with it is likely the same fault.
-            if !other.timing().is_brief
-                && (other.is_faint()
-                    || shared_borders(other.timing(), episode.timing())[0]
-                        && 2 * times.overlap(period) > times.seconds().min(period.seconds()))
-            {
-                continue;
-            }
-            // So is a further rise of the same operation.
-            if times.start > period.start
-                && episode.timing().is_lasting
-                && other.timing().is_lasting
-                && episode.has_rise_like(other.lead())
-            {
-                continue;
-            }
-            let goes_on =
-                times.start < period.start && 4 * times.overlap(period) > 3 * period.seconds();
-            let before = Period {
-                start: 0,
-                end: (times.start + margin).min(period.start),
             };
-            if !(goes_on && side.exclude(before, least)) {
-                let least = if other.timing().is_brief {
-                    least.max(whole.seconds() / 3)
-                } else {
-                    least
-                };
-                side.exclude(
-                    Period {
-                        start: times.start.saturating_sub(margin),
-                        end: times.end + margin,
-                    },
-                    least,
-                );
+            if let Some(outage) = early_outage {
+                side.exclude(outage, least);
             }
-        }
-        side.is_open = episode.timing().is_lasting && side.extent().end == period.end;
-        side.share = side.seconds() as f64 / data.seconds() as f64;
-        side.rate = (wanted / (per_second * side.seconds() as f64)).min(1.0);
-        side
-    })
+            for (_, other) in &others {
+                let (times, margin) = (other.period, other.uncertainty.min(least_seconds(data)));
+                // If it began earlier and goes on, both sides get it.
+                let goes_on =
+                    times.start < period.start && 4 * times.overlap(period) > 3 * period.seconds();
+                let before = Period::new(0, (times.start + margin).min(period.start));
+                if !(goes_on && side.exclude(before, least)) {
+                    let kept = u64::from(other.is_brief) * whole.seconds() / 3;
+                    let times = Period::new(times.start.saturating_sub(margin), times.end + margin);
+                    side.exclude(times, least.max(kept));
+                }
+            }
+            side.is_open = episode.timing().is_lasting && side.extent().end == period.end;
+            side.share = side.seconds() as f64 / data.seconds() as f64;
+            side.rate = (wanted / (per_second * side.seconds() as f64)).min(1.0);
+            side
+        })
+    }
 }

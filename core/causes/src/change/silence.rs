@@ -10,11 +10,10 @@ use super::rises::Rise;
 use super::search::{Sign, least_seconds};
 use super::track::Track;
 use super::{Coverage, Period, Signal};
+use crate::sides::Sides;
 use crate::summary::{CLIENT, CONSUMER, Operation, PRODUCER, SERVER};
+use crate::thresholds::LEAST_MISSING;
 use crate::timeline::{Cells, HarmSums, Moments, QUEUE_TIME, Timeline, traces_of};
-
-/// Traces that should have had the operation. Chance alone misses so many less than once in a million times.
-const LEAST_MISSING: f64 = 15.0;
 
 /// The servers, or the consumers, of one service.
 struct Handlers<'t> {
@@ -28,26 +27,15 @@ struct Handlers<'t> {
 pub(super) fn signs(timeline: &Timeline, coverage: Coverage, data: Period) -> Vec<Sign<'_>> {
     let recent = data.end.saturating_sub(least_seconds(data));
     let [sent, called] = [PRODUCER, CLIENT].map(|kind| {
-        let of_kind = timeline
-            .series
-            .iter()
-            .filter(|(series, _)| series.0.kind == kind);
-        of_kind.map(|(_, cells)| cells).max_by_key(|cells| {
-            (
-                cells
-                    .last()
-                    .map(|cell| (cell.0 + 1) << timeline.shift() > recent),
-                cells.len(),
-            )
-        })
+        let is_recent = |cell: &(u64, Moments)| (cell.0 + 1) << timeline.shift() > recent;
+        let of_kind = (timeline.series.iter()).filter(|(series, _)| series.0.kind == kind);
+        let cells = of_kind.map(|(_, cells)| cells);
+        cells.max_by_key(|cells| (cells.last().map(is_recent), cells.len()))
     });
     // A service that has renamed its operations is not silent, but one of its consumers can stop alone.
     let mut all: BTreeMap<(&str, Option<&str>), Handlers<'_>> = BTreeMap::new();
-    for ((operation, root), cells) in timeline
-        .series
-        .iter()
-        .filter(|(series, _)| matches!(series.0.kind, SERVER | CONSUMER))
-    {
+    let handlers = (timeline.series.iter()).filter(|one| matches!(one.0.0.kind, SERVER | CONSUMER));
+    for ((operation, root), cells) in handlers {
         let is_consumer = operation.kind == CONSUMER;
         let of_root = timeline.series.get(&(root.clone(), root.clone()));
         let sources = match (of_root.filter(|_| operation != root), is_consumer) {
@@ -75,54 +63,30 @@ impl<'t> Handlers<'t> {
     /// Returns for how many seconds spans can be absent anyway: their latest or their mean wait and duration, or half of their second longest
     /// pause, as between two batches.
     fn delay(&self, timeline: &Timeline) -> u64 {
-        let waits = Operation {
-            kind: self.busiest.1.kind | QUEUE_TIME,
-            ..self.busiest.1.clone()
-        };
-        let waits = timeline
-            .series
-            .range((waits.clone(), Operation::default())..)
-            .take_while(|(series, _)| series.0 == waits);
-        let all = waits
-            .map(|(_, cells)| cells)
-            .chain(self.series.iter().map(|series| series.0));
-        let delays = all.flat_map(|cells| {
-            let seconds = || {
-                cells
-                    .iter()
-                    .map(|cell| u64::from(cell.1.harm.longest_millis / 1000))
-            };
-            [
-                seconds().next_back().unwrap_or(0),
-                seconds().sum::<u64>() / cells.len().max(1) as u64,
-            ]
+        let mut queue = self.busiest.1.clone();
+        queue.kind |= QUEUE_TIME;
+        let waits = (timeline.series).range((queue.clone(), Operation::default())..);
+        let waits = waits.map_while(|(series, cells)| (series.0 == queue).then_some(cells));
+        let own = self.series.iter().map(|series| series.0);
+        let delays = waits.chain(own.clone()).map(|cells| {
+            let mut seconds =
+                (cells.iter()).map(|cell| u64::from(cell.1.harm.longest_millis / 1000));
+            let mean = seconds.clone().sum::<u64>() / cells.len().max(1) as u64;
+            mean.max(seconds.next_back().unwrap_or(0))
         });
-        let repeated_pause = |cells: &Cells| {
-            let mut pauses = Vec::from_iter(
-                cells
-                    .array_windows()
-                    .map(|[one, next]| (next.0 - one.0) << timeline.shift()),
-            );
+        let repeated_pauses = own.filter_map(|cells| {
+            let mut pauses =
+                Vec::from_iter(cells.array_windows().map(|[one, next]| next.0 - one.0));
             pauses.cold_sort();
-            pauses.into_iter().nth_back(1)
-        };
-        let pause = self
-            .series
-            .iter()
-            .filter_map(|series| repeated_pause(series.0))
-            .min()
-            .unwrap_or(0);
-        delays.fold(pause / 2, u64::max)
+            Some(pauses.into_iter().nth_back(1)? << timeline.shift())
+        });
+        delays.fold(repeated_pauses.min().unwrap_or(0) / 2, u64::max)
     }
 
     fn sign(&self, timeline: &Timeline, coverage: Coverage, data: Period) -> Option<Sign<'t>> {
         let (operation, shift) = (self.busiest.1, timeline.shift());
-        let last = self
-            .series
-            .iter()
-            .filter_map(|(cells, _)| cells.last())
-            .map(|cell| cell.0)
-            .max()?;
+        let lasts = self.series.iter().filter_map(|(cells, _)| cells.last());
+        let last = lasts.map(|cell| cell.0).max()?;
         // The spans of a server whose calls succeed are more likely late than lost.
         let least = least_seconds(data) * if operation.kind == SERVER { 3 } else { 1 };
         if data.end.saturating_sub((last + 1) << shift) < least + 2 * self.delay(timeline) {
@@ -133,44 +97,30 @@ impl<'t> Handlers<'t> {
             let (before, after) = sources.split_at(sources.partition_point(|cell| cell.0 <= last));
             let share = (traces_of(own) as f64 / traces_of(before).max(1) as f64).min(1.0);
             missing += share * traces_of(after) as f64;
-            let answered = own.iter().map(|&(interval, moments)| {
-                (
-                    interval,
-                    Moments {
-                        failed: 0,
-                        harm: HarmSums::default(),
-                        ..moments
-                    },
-                )
+            let answered = own.iter().map(|&(interval, mut moments)| {
+                (moments.failed, moments.harm) = (0, HarmSums::default());
+                (interval, moments)
             });
-            let unanswered = after.iter().map(|&(interval, moments)| {
-                let [weight, weight_squares] = [moments.weight, moments.weight_squares]
-                    .map(|sum| (share * sum as f64).ceil() as u64);
-                (
-                    interval,
-                    Moments {
-                        traces: moments.traces,
-                        weight,
-                        weight_squares,
-                        failed: weight,
-                        ..Moments::default()
-                    },
-                )
+            let unanswered = after.iter().map(|&(interval, all)| {
+                let part = |sum: u64| (share * sum as f64).ceil() as u64;
+                let moments = Moments {
+                    traces: all.traces,
+                    weight: part(all.weight),
+                    weight_squares: part(all.weight_squares),
+                    failed: part(all.weight),
+                    ..Moments::default()
+                };
+                (interval, moments)
             });
             expected.push(Cells::from_iter(answered.chain(unanswered)));
         }
         if missing.min(self.busiest.0 as f64) < LEAST_MISSING {
             return None;
         }
-        let track = Track::new(expected.iter(), shift, least_seconds(data));
-        let stretch = track
-            .seconds
-            .partition_point(|second| *second <= last << shift)..track.len();
-        let mut rise = Rise::new(
-            Signal::Errors,
-            stretch.clone(),
-            [track.of(0..stretch.start), track.of(stretch)],
-        );
+        let track = Track::new(expected.iter(), timeline, data);
+        let start = (track.seconds).partition_point(|second| *second <= last << shift);
+        let sides = Sides::new(track.of(0..start), track.of(start..track.len()));
+        let mut rise = Rise::new(Signal::Errors, start..track.len(), sides);
         rise.evidence = (2.0 * missing).sqrt();
         Some(Sign {
             is_silence: true,

@@ -2,22 +2,17 @@
 
 use std::ops::{Add, Range, Sub};
 
+use super::search::least_seconds;
 use super::{Period, Signal};
 use crate::limits::CHART_POINTS;
-use crate::statistics::{
-    DRIFT, Events, LEAST_ADDED_ERRORS, LEAST_LOG_VARIANCE, LEAST_SHIFT, Sample, USUAL_VARIANCE,
-    difference_of_logs,
-};
-use crate::timeline::{Cells, LOG_UNIT, Moments, OWN_TIME, QUEUE_TIME, UNIT, traces_of};
-
-/// Like `DRIFT`, for the logarithm of an error rate.
-const ERROR_DRIFT: f64 = 0.1;
-/// Of the operation, on each side.
-pub(super) const LEAST_TRACES: f64 = 5.0;
+use crate::sides::Sides;
+use crate::statistics::{Events, Sample, difference_of_logs};
+use crate::thresholds::*;
+use crate::timeline::{Cells, LOG_UNIT, Moments, OWN_TIME, QUEUE_TIME, Timeline, UNIT, traces_of};
 
 /// Like `Moments`, in real units. Logarithms are relative to the mean under their root operation, so another mix of requests is no change.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Totals {
+pub(crate) struct Totals {
     pub traces: f64,
     pub weight: f64,
     weight_squares: f64,
@@ -82,20 +77,11 @@ impl Sub for Totals {
 
 /// Removes and returns the roots that stop early and those that begin late, if there are both.
 fn extract_renamed<'t>(roots: &mut Vec<&'t Cells>) -> Vec<&'t Cells> {
-    /// A root is absent if it has no trace for so many times its usual gap.
-    const ABSENT_GAPS: u64 = 10;
     let extent =
         |cells: &Cells| [cells.first(), cells.last()].map(|cell| cell.map_or(0, |cell| cell.0));
-    let first = roots
-        .iter()
-        .map(|cells| extent(cells)[0])
-        .min()
-        .unwrap_or(0);
-    let last = roots
-        .iter()
-        .map(|cells| extent(cells)[1])
-        .max()
-        .unwrap_or(0);
+    let first = roots.iter().map(|cells| extent(cells)[0]).min();
+    let last = roots.iter().map(|cells| extent(cells)[1]).max();
+    let (first, last) = first.zip(last).unwrap_or_default();
     // At the start, and at the end.
     let absences = |cells: &Cells| {
         let [from, to] = extent(cells);
@@ -103,20 +89,13 @@ fn extract_renamed<'t>(roots: &mut Vec<&'t Cells>) -> Vec<&'t Cells> {
         [from - first > limit, last - to > limit]
     };
     let kinds = [[true, false], [false, true]];
-    match kinds
-        .iter()
-        .all(|kind| roots.iter().any(|cells| absences(cells) == *kind))
-    {
-        true => roots
-            .extract_if(.., |cells| kinds.contains(&absences(cells)))
-            .collect(),
-        false => Vec::new(),
-    }
+    let has_both = (kinds.iter()).all(|kind| roots.iter().any(|cells| absences(cells) == *kind));
+    Vec::from_iter(roots.extract_if(.., |cells| has_both && kinds.contains(&absences(cells))))
 }
 
 /// One operation over time. A stretch is a range of its intervals that have spans.
 #[derive(Clone)]
-pub(super) struct Track {
+pub(crate) struct Track {
     /// When each begins.
     pub seconds: Vec<u64>,
     /// Of the intervals before each, and of all.
@@ -132,19 +111,21 @@ pub(super) struct Track {
 }
 
 impl Track {
-    pub fn new<'t>(roots: impl Iterator<Item = &'t Cells>, shift: u8, least_seconds: u64) -> Self {
-        let mut cells = Vec::new();
+    pub fn new<'t>(
+        roots: impl Iterator<Item = &'t Cells>,
+        timeline: &Timeline,
+        data: Period,
+    ) -> Self {
+        let (mut cells, shift) = (Vec::new(), timeline.shift());
         let (mut common, rare): (Vec<_>, Vec<_>) =
             roots.partition(|cells| sum(&[cells], |one| one.traces) >= 4.0 * LEAST_TRACES);
         let all = [&common[..], &rare].concat();
-        let offset = sum(&all, |one| one.logs) / sum(&all, |one| one.weight).max(1.0) / LOG_UNIT;
+        let offset = mean_log(&all);
         // The own mean of a rare or renamed root would take up most of a change.
         let renamed = extract_renamed(&mut common);
         let strata = common.chunks(1).chain([&rare[..], &renamed]);
         for stratum in strata {
-            let mean =
-                sum(stratum, |one| one.logs) / sum(stratum, |one| one.weight).max(1.0) / LOG_UNIT;
-            let usual = mean_seconds(stratum);
+            let (mean, usual) = (mean_log(stratum), mean_seconds(stratum));
             cells.extend(stratum.iter().copied().flatten().map(|(interval, one)| {
                 let (weight, logs) = (one.weight as f64 / UNIT, one.logs as f64 / UNIT / LOG_UNIT);
                 let squares = one.log_squares as f64 / UNIT / (LOG_UNIT * LOG_UNIT);
@@ -175,7 +156,7 @@ impl Track {
             seconds,
             sums,
             width: 1 << shift,
-            least_seconds,
+            least_seconds: least_seconds(data),
             offset,
             mean_seconds,
             longest_millis: longest,
@@ -213,13 +194,12 @@ impl Track {
     /// Returns the sum of the intervals that overlap some periods.
     pub fn during(&self, periods: &[Period]) -> Totals {
         let stretch = |period: &Period| {
-            self.seconds
-                .partition_point(|second| second + self.width <= period.start)
-                ..self.seconds.partition_point(|second| *second < period.end)
+            let first =
+                (self.seconds).partition_point(|second| second + self.width <= period.start);
+            first..self.seconds.partition_point(|second| *second < period.end)
         };
-        periods.iter().fold(Totals::default(), |sum, period| {
-            sum + self.of(stretch(period))
-        })
+        let totals = periods.iter().map(|period| self.of(stretch(period)));
+        totals.fold(Totals::default(), Add::add)
     }
 
     /// Returns the seconds of a stretch that is not empty.
@@ -273,8 +253,9 @@ impl Track {
             .clamp(10, CHART_POINTS)
             .min(self.len());
         let point = |part: Range<usize>| {
+            let middle = self.seconds[part.start] + self.duration(part.clone()) / 2;
             (
-                self.seconds[part.start] + self.duration(part.clone()) / 2,
+                middle,
                 (value(self, signal, self.of(part)) * 1e6).round() / 1e6,
             )
         };
@@ -288,23 +269,17 @@ impl Track {
         const MEDIAN: f64 = 0.455;
         let count = self.len().min(self.all().traces as usize / 20).min(40);
         let parts = self.parts(0..self.len(), count).filter(|part| {
-            faults
-                .iter()
-                .all(|fault| fault.end <= part.start || part.end <= fault.start)
+            (faults.iter()).all(|fault| fault.end <= part.start || part.end <= fault.start)
         });
         let parts: Vec<Totals> = parts.map(|part| self.of(part)).collect();
         if parts.len() < 10 {
             return DRIFT * DRIFT;
         }
-        let pairs = parts
-            .iter()
-            .zip(&parts[parts.len() / 10..])
-            .map(|(first, second)| {
-                let chance =
-                    first.variance() / self.size(*first) + second.variance() / self.size(*second);
-                (second.mean() - first.mean()).powi(2) / MEDIAN - 1.5 * chance
-            });
-        let mut excess: Vec<f64> = pairs.collect();
+        let chance = |part: Totals| part.variance() / self.size(part);
+        let pairs = parts.iter().zip(&parts[parts.len() / 10..]);
+        let mut excess = Vec::from_iter(pairs.map(|(&one, &next)| {
+            (next.mean() - one.mean()).powi(2) / MEDIAN - 1.5 * (chance(one) + chance(next))
+        }));
         excess.sort_by(f64::total_cmp);
         DRIFT * DRIFT + excess[excess.len() / 2].max(0.0) / 2.0
     }
@@ -317,16 +292,13 @@ impl Track {
     }
 
     /// Twice the log-likelihood ratio of an increase. 0 without one.
-    pub fn likelihood(&self, signal: Signal, sides: [Totals; 2]) -> f64 {
+    pub fn likelihood(&self, signal: Signal, sides: Sides<Totals>) -> f64 {
         let sizes = sides.map(|side| self.size(side));
         match signal {
             Signal::Latency | Signal::QueueTime => {
-                let (shift, size) = (
-                    (sides[1].mean() - sides[0].mean()).max(0.0),
-                    sizes[0] + sizes[1],
-                );
-                let within = sizes[0] * sides[0].variance() + sizes[1] * sides[1].variance();
-                size * (shift * shift * sizes[0] * sizes[1] / size / within).ln_1p()
+                let (shift, size) = (sides.map(Totals::mean).growth().max(0.0), sizes.sum());
+                let within = sizes.zip(sides, |size, side| size * side.variance()).sum();
+                size * (shift * shift * sizes.baseline * sizes.observed / size / within).ln_1p()
             }
             Signal::Errors => {
                 let mut events = Events::default();
@@ -337,11 +309,11 @@ impl Track {
     }
 
     /// The normal deviate of an increase, with margins for outliers and drift. 0 if it is too small to matter.
-    pub fn deviate(&self, signal: Signal, sides: [Totals; 2], drift: f64) -> f64 {
+    pub fn deviate(&self, signal: Signal, sides: Sides<Totals>, drift: f64) -> f64 {
         let rates = sides.map(Totals::error_rate);
         match signal {
             Signal::Latency | Signal::QueueTime
-                if sides[1].mean() >= sides[0].mean() + LEAST_SHIFT =>
+                if sides.observed.mean() >= sides.baseline.mean() + LEAST_SHIFT =>
             {
                 let samples = sides.map(|side| Sample {
                     size: self.size(side),
@@ -349,13 +321,11 @@ impl Track {
                     variance: side.variance(),
                 });
                 let found = difference_of_logs(&[samples], USUAL_VARIANCE);
-                found.cautious_z / (1.0 + drift / found.error.powi(2)).sqrt()
+                found.significance.cautious_z / (1.0 + drift / found.error.powi(2)).sqrt()
             }
-            Signal::Errors if rates[1] >= rates[0] + LEAST_ADDED_ERRORS => {
-                let (square, shift) = (
-                    self.likelihood(signal, sides),
-                    (rates[1] / rates[0].max(1e-4)).ln(),
-                );
+            Signal::Errors if rates.observed >= rates.baseline + LEAST_ADDED_ERRORS => {
+                let square = self.likelihood(signal, sides);
+                let shift = (rates.observed / rates.baseline.max(1e-4)).ln();
                 (square / (1.0 + square * (ERROR_DRIFT / shift).powi(2))).sqrt()
             }
             _ => 0.0,
@@ -380,6 +350,10 @@ impl Track {
             .min(self.all().traces / 10.0);
         8.0 * (shortest - 1.0).max(0.0)
     }
+}
+
+fn mean_log(cells: &[&Cells]) -> f64 {
+    sum(cells, |one| one.logs) / sum(cells, |one| one.weight).max(1.0) / LOG_UNIT
 }
 
 fn mean_seconds(cells: &[&Cells]) -> f64 {

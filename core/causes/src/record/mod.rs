@@ -121,9 +121,9 @@ impl Recorder {
         let order = |span: &Span| {
             let has_parent = matches!(span.parent, Parent::At(_));
             let is_orphan = span.parent == Parent::Missing;
+            let place = (has_parent, is_orphan);
             (
-                has_parent,
-                is_orphan,
+                place,
                 span.start,
                 Reverse(span.duration),
                 span.id,
@@ -184,16 +184,13 @@ impl Recorder {
         }
     }
 
-    fn observe(&mut self, spans: &[Span], at: usize, stratum: u32, is_root: bool) {
+    /// Returns what the time of a span means, its peer, and that time.
+    #[inline]
+    fn role_of(&mut self, spans: &[Span], at: usize) -> (Role, Name, u64) {
         let (span, node) = (&spans[at], self.nodes[at]);
-        let weight = weight_of(span);
-        if weight == 0 || node.is_duplicate {
-            return;
-        }
-        let callee = node.callee.map(|at| &spans[at as usize]);
         let is_outgoing = matches!(span.kind, CLIENT | PRODUCER);
         let self_time = span.self_time.saturating_sub(node.backoff);
-        let (role, peer, time) = match callee {
+        match node.callee.map(|at| &spans[at as usize]) {
             Some(callee) if callee.duration > span.duration => {
                 (Role::Outlasted, callee.service, self_time)
             }
@@ -226,36 +223,41 @@ impl Recorder {
                 (Role::Own, self.name(THROTTLED), self_time)
             }
             None => (Role::Own, Name::default(), self_time),
-        };
+        }
+    }
+
+    /// Adds the second observations of a span that calls this `peer`.
+    #[inline]
+    fn observe_again(
+        &mut self,
+        spans: &[Span],
+        at: usize,
+        stratum: u32,
+        is_root: bool,
+        peer: Name,
+    ) {
+        let (span, node) = (&spans[at], self.nodes[at]);
         if let Some(time) = node.foreground {
             let group = (node.operation, Role::Own, self.name(FOREGROUND));
-            self.add_time(
-                (group, stratum),
-                span,
-                time.saturating_sub(node.backoff),
-                false,
-            );
+            let time = time.saturating_sub(node.backoff);
+            self.add_time((group, stratum), span, time, false);
         }
         let wait = QueueWait::before(spans, at, self.dialect, &self.purposes);
         let is_current = self.dialect == SummaryDialect::Current;
         let begins_trace =
             span.kind == CONSUMER && (is_root || self.follows_unnamed_poll(spans, at));
-        let mut observe_again = |role: Role, peer: Name, time: u64, has_failed: bool| {
-            self.add_time(
-                ((node.operation, role, peer), stratum),
-                span,
-                time,
-                has_failed,
-            );
+        let mut observe = |role: Role, peer: Name, time: u64, has_failed: bool| {
+            let group = (node.operation, role, peer);
+            self.add_time((group, stratum), span, time, has_failed);
         };
         // A message that is delivered again has not waited for its turn.
         if node.is_retry && is_current {
-            observe_again(Role::Backoff, peer, node.pause, false);
+            observe(Role::Backoff, peer, node.pause, false);
         } else if let Some(wait) = wait {
-            observe_again(wait.role, wait.queue, wait.nanos, false);
+            observe(wait.role, wait.queue, wait.nanos, false);
         }
         if span.is_scheduled && span.kind == PRODUCER {
-            observe_again(Role::Scheduled, Name::default(), 0, false);
+            observe(Role::Scheduled, Name::default(), 0, false);
         }
         if is_current && (is_root || span.kind == CONSUMER) {
             // A consumer that begins its own trace is matched with its producers by the queue.
@@ -264,8 +266,18 @@ impl Recorder {
             } else {
                 Name::default()
             };
-            observe_again(Role::Request, queue, span.duration, span.has_failed());
+            observe(Role::Request, queue, span.duration, span.has_failed());
         }
+    }
+
+    fn observe(&mut self, spans: &[Span], at: usize, stratum: u32, is_root: bool) {
+        let (span, node) = (&spans[at], self.nodes[at]);
+        let weight = weight_of(span);
+        if weight == 0 || node.is_duplicate {
+            return;
+        }
+        let (role, peer, time) = self.role_of(spans, at);
+        self.observe_again(spans, at, stratum, is_root, peer);
         // The slow callee explains a timeout.
         let begins_error = span.has_failed() && !node.has_failure_below && role != Role::Outlasted;
         let group = (node.operation, role, peer);
@@ -285,11 +297,11 @@ impl Recorder {
         {
             let beside = self.beside.time(above, span).min(time);
             timing.beside_calls.add(&product(weight, beside));
-        } else if node.detached > 0 && is_current {
+        } else if node.detached > 0 && self.dialect == SummaryDialect::Current {
             (timing.beside_calls).add(&product(weight, node.detached.min(time)));
         }
 
-        if let Some(callee) = callee {
+        if let Some(callee) = node.callee.map(|at| &spans[at as usize]) {
             self.sites.row((group, true, callee.place)).1.add(&totals);
         }
 
@@ -421,10 +433,7 @@ impl Recorder {
             let stratum = Stratum { root, shape };
             self.summary.requests.add(stratum.clone(), &requests);
             if self.dialect != SummaryDialect::Release03 {
-                self.summary
-                    .details
-                    .outcomes
-                    .add(stratum.clone(), &outcomes);
+                (self.summary.details.outcomes).add(stratum.clone(), &outcomes);
             }
             strata.push(stratum);
         }

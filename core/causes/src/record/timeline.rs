@@ -93,15 +93,9 @@ impl OpenTimeline {
     #[inline]
     fn note_version(&mut self, span: &Span, second: u64, period: u8) {
         let has_version = span.place[0] != Name::default();
-        let version = (
-            span.service,
-            span.place[0],
-            if has_version { period } else { 0 },
-        );
-        if self
-            .last_version
-            .is_none_or(|(last, earliest)| last != version || second < earliest)
-        {
+        let period = if has_version { period } else { 0 };
+        let version = (span.service, span.place[0], period);
+        if (self.last_version).is_none_or(|(last, earliest)| last != version || second < earliest) {
             let earliest = self.versions.entry(version).or_default();
             earliest.add(&Earliest(second));
             self.last_version = Some((version, earliest.0));
@@ -160,12 +154,7 @@ impl OpenTimeline {
         let (row, mut cells) = (|number: &u128| &rows[*number as u32 as usize], Vec::new());
         for series in order.chunk_by(|a, b| a >> 64 == b >> 64) {
             cells.clear();
-            cells.extend(
-                series
-                    .iter()
-                    .map(row)
-                    .map(|(key, moments)| (key.2, *moments)),
-            );
+            cells.extend(series.iter().map(row).map(|(key, sums)| (key.2, *sums)));
             let (own, root, _) = row(&series[0]).0;
             timeline.add((operation(own), operation(root)), &cells, timeline.shift());
         }
@@ -174,14 +163,12 @@ impl OpenTimeline {
         self.last_version = None;
         for ((service, version, kind), earliest) in self.versions.drain() {
             let (service, name) = (text(service), text(version));
-            (timeline.versions).add(
-                Operation {
-                    service,
-                    name,
-                    kind,
-                },
-                &earliest,
-            );
+            let version = Operation {
+                service,
+                name,
+                kind,
+            };
+            timeline.versions.add(version, &earliest);
         }
     }
 }
@@ -213,33 +200,19 @@ impl Recorder {
     #[inline]
     pub fn add_span_to_timeline(&mut self, second: u64, span: &Span) {
         // Projections have the spans of an operation in a row.
-        let (key, last) = (
-            (span.service, span.name, span.kind),
-            &mut self.timeline.last_operation,
-        );
-        if self
-            .operations
-            .rows
-            .get(*last as usize)
-            .is_none_or(|row| row.0 != key)
-        {
+        let key = (span.service, span.name, span.kind);
+        let last = &mut self.timeline.last_operation;
+        if (self.operations.rows.get(*last as usize)).is_none_or(|row| row.0 != key) {
             *last = self.operations.row(key).0;
         }
         let operation = *last;
         let (interval, weight) = (second >> self.summary.timeline.shift(), weight_of(span));
-        let nanos = if self.purpose(span) == SpanPurpose::Poll {
-            0
-        } else {
-            span.duration
-        };
+        let is_poll = self.purpose(span) == SpanPurpose::Poll;
+        let nanos = if is_poll { 0 } else { span.duration };
         let failed = weight * u64::from(span.is_error);
-        self.timeline.observe(
-            (operation, operation, interval),
-            weight,
-            log_of(nanos),
-            failed,
-            harm_of(self.dialect, weight, nanos, failed),
-        );
+        let harm = harm_of(self.dialect, weight, nanos, failed);
+        let cell = (operation, operation, interval);
+        (self.timeline).observe(cell, weight, log_of(nanos), failed, harm);
         self.timeline
             .note_version(span, second, self.version_period(second));
         self.flush_full_timeline();
@@ -275,11 +248,7 @@ impl Recorder {
         open.spans.clear();
         open.below.clear();
         open.below.resize(spans.len(), Below::default());
-        for (at, span) in spans
-            .iter()
-            .enumerate()
-            .filter(|(_, span)| span.weight > 0.0)
-        {
+        for (at, span) in spans.iter().enumerate().filter(|one| one.1.weight > 0.0) {
             // The time of an internal span shows in the span above it.
             if span.kind != INTERNAL || span.parent == Parent::Root || span.id == root.id {
                 open.spans
@@ -305,19 +274,14 @@ impl Recorder {
         });
         for (at, (span, below)) in spans.iter().zip(&open.below).enumerate() {
             if let Some((sum, start, end)) = below.calls.filter(|_| is_whole && span.weight > 0.0) {
-                open.spans.push((
-                    number(span, span.kind | OWN_TIME),
-                    at,
-                    span.duration.saturating_sub(sum.min(end - start)),
-                ));
+                let own = span.duration.saturating_sub(sum.min(end - start));
+                (open.spans).push((number(span, span.kind | OWN_TIME), at, own));
             }
         }
         let mut observed = std::mem::take(&mut open.spans);
         observed.sort_unstable_by_key(|span| span.0);
-        let root = self
-            .operations
-            .row(root_operation(root, spans, is_waiting))
-            .0;
+        let root = root_operation(root, spans, is_waiting);
+        let root = self.operations.row(root).0;
         let interval = second >> self.summary.timeline.shift();
         for same in observed.chunk_by(|a, b| a.0 == b.0) {
             let (mut weight, mut log, mut failed, mut time) = (0, 0, 0, 0_u64);
@@ -336,12 +300,8 @@ impl Recorder {
                     failed.min(weight)
                 };
             }
-            let harm = harm_of(
-                self.dialect,
-                weight,
-                time,
-                failed * u64::from(has_failed_request),
-            );
+            let fatal = failed * u64::from(has_failed_request);
+            let harm = harm_of(self.dialect, weight, time, fatal);
             open.observe((same[0].0, root, interval), weight, log, failed, harm);
         }
         self.summary.recorded.add(&u64::from(!observed.is_empty()));

@@ -1,11 +1,13 @@
 //! The ranking over synthetic traffic.
 
+mod cases;
 mod changes;
 mod faults;
 mod hours;
 mod noisy;
 mod quiet;
 mod summaries;
+mod traffic;
 mod trees;
 mod world;
 

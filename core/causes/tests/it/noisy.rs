@@ -1,13 +1,12 @@
 //! An hour of eight services and a queue, with pauses, bursts, long tails and drift.
 
 use std::ops::Range;
+use std::rc::Rc;
 
 use fastrand::Rng;
-use vivace_causes::{
-    ChangeReport, Coverage, Name, Parent, Recorder, Report, Span, Status, find_changes, rank_change,
-};
-use vivace_model::TraceId;
+use vivace_causes::{ChangeReport, Name, Parent, Period, Report, Rules, Span, Status};
 
+use crate::traffic::{Answer, Names, Traffic};
 use crate::world::normal;
 
 pub const START: u64 = 1_800_000_000;
@@ -46,12 +45,11 @@ pub struct Hour {
     /// Seconds by which the mailer's clock is ahead.
     skew: f64,
     names: [Name; 9],
-    traces: Vec<Vec<Span>>,
+    traces: Vec<Rc<[Span]>>,
 }
 
-/// Gives each recorder the same names.
-fn names(recorder: &mut Recorder) -> [Name; 9] {
-    std::array::from_fn(|at| recorder.name(SERVICES.get(at).unwrap_or(&QUEUE)))
+fn names(all: &mut Names) -> [Name; 9] {
+    std::array::from_fn(|at| all.of(SERVICES.get(at).unwrap_or(&QUEUE)))
 }
 
 impl Hour {
@@ -86,7 +84,7 @@ impl Hour {
             events,
             drift: [0.0; 8],
             skew,
-            names: names(&mut Recorder::default()),
+            names: names(&mut Names::default()),
             traces: Vec::new(),
         };
         let mut now = 0.0;
@@ -97,7 +95,7 @@ impl Hour {
                 .iter()
                 .all(|span| span.start + span.duration < (START + 3590) * 1_000_000_000)
             {
-                hour.traces.push(spans);
+                hour.traces.push(spans.into());
             }
             let gap = -(1.0 - hour.random.f64()).ln()
                 / rate
@@ -197,41 +195,12 @@ impl Hour {
         end
     }
 
-    /// Does what the query frontend does. Returns None if no change is confirmed.
+    /// Returns None if no change is confirmed.
     pub fn explain(&self, nearest: Option<u64>) -> Option<(Report, Vec<ChangeReport>)> {
-        let mut timeline = Recorder::of_timeline(3600);
-        names(&mut timeline);
-        self.traces
-            .iter()
-            .for_each(|spans| timeline.add_to_timeline(spans[0].start, spans));
-        let (mut changes, mut confirmed) = (
-            find_changes(&[(timeline.finish(), Coverage::Traces { rate: 1.0 })]),
-            None,
-        );
-        for at in changes.candidates(nearest) {
-            let [baseline, observed] = changes.0[at].sides.each_ref().map(|side| {
-                let mut recorder = Recorder::default();
-                names(&mut recorder);
-                for (id, spans) in (1_u128..).zip(&self.traces) {
-                    if side.periods.iter().any(|period| {
-                        (period.start..period.end).contains(&(spans[0].start / 1_000_000_000))
-                    }) {
-                        recorder.add(TraceId(id.to_be_bytes()), spans);
-                    }
-                }
-                recorder.finish()
-            });
-            let report = rank_change(&baseline, &observed, &changes.0[at]);
-            let is_final = changes.confirm(at, &report);
-            if report.status == Status::Changed && (is_final || confirmed.is_none()) {
-                confirmed = Some((at, report));
-            }
-            if is_final {
-                break;
-            }
-        }
-        let (at, mut report) = confirmed?;
-        let list = changes.list(at, &mut report);
-        Some((report, list))
+        let (start, end, mut all) = (START, START + 3600, Names::default());
+        names(&mut all);
+        let traffic = Traffic::new(Rc::new(all), Period { start, end }, self.traces.clone());
+        let Answer { report, changes } = traffic.explain(Rules::ALL, nearest);
+        (report.status == Status::Changed).then_some((report, changes))
     }
 }

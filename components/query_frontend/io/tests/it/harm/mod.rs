@@ -1,9 +1,7 @@
-//! `/api/causes` on requests that are described step by step.
+//! `/api/causes` on requests that are described step by step. The cases of the ranking itself are in `vivace-causes`.
 
-mod faults;
-mod messaging_sdks;
-mod outages;
-mod sdk_shapes;
+mod attributes;
+mod passes;
 
 use serde_json::{Value, json};
 use vivace_protocol::internal::Caller;
@@ -151,31 +149,6 @@ fn explain_change(
     requests: impl Fn(u64) -> Vec<Step> + Copy + Send + Sync + 'static,
     check: impl Fn(&Value) + Copy + Send + Sync + 'static,
 ) {
-    let target = move |first| {
-        let change = nearest.map(|second| format!("&change={}", first + second));
-        auto(first, &change.unwrap_or_default())
-    };
-    explain_target(target, requests, check);
-}
-
-/// The same for a comparison of the second half of the time with the first.
-fn compare_halves(
-    requests: impl Fn(u64) -> Vec<Step> + Copy + Send + Sync + 'static,
-    check: impl Fn(&Value) + Copy + Send + Sync + 'static,
-) {
-    let target = |first| {
-        let (middle, end) = (first + SECONDS / 2, first + SECONDS);
-        format!("/api/causes?start={middle}&end={end}&baselineStart={first}&baselineEnd={middle}")
-    };
-    explain_target(target, requests, check);
-}
-
-/// The same for the URL that `target` returns for the first second.
-fn explain_target(
-    target: impl Fn(u64) -> String + Copy + Send + Sync + 'static,
-    requests: impl Fn(u64) -> Vec<Step> + Copy + Send + Sync + 'static,
-    check: impl Fn(&Value) + Copy + Send + Sync + 'static,
-) {
     simulate(1, move || async move {
         let (first, mut store, mut spans) = (first_second(), Store::default(), Vec::new());
         for (trace, (second, root)) in (1..).zip(
@@ -190,7 +163,8 @@ fn explain_target(
             .await;
         spread(&mut store, "spread", &spans).await;
         let server = Server::start(store, 64 << 20, None).await?;
-        let target = target(first);
+        let change = nearest.map(|second| format!("&change={}", first + second));
+        let target = auto(first, &change.unwrap_or_default());
         let answer = ask(&server, &Caller::unrestricted("spread"), &target).await;
         assert_eq!(
             answer,
