@@ -48,8 +48,6 @@ pub(crate) struct Assessment<'e, 's> {
     pub findings: &'e [&'e Evidence<'s>],
     /// Its shares and error ratios have to be so many times as large as those of a certain change.
     pub margin: f64,
-    /// A tail counts with a part of its slowest spans, and not only with its mean.
-    pub counts_slowest: bool,
     /// Its slowdown is noise. Its errors and its silence still count.
     pub is_time_dismissed: bool,
 }
@@ -59,11 +57,8 @@ impl Assessment<'_, '_> {
     pub fn slowdown(&self) -> (f64, Severity) {
         let (mut added, mut largest, mut share) = (0.0, 0.0_f64, 0.0);
         for one in self.findings.iter().filter(|one| !one.is_noise) {
-            let (delay, felt, mut own) = (one.delay, one.felt_share, one.delay.per_affected);
-            if one.is_tail() && self.counts_slowest {
-                own = own.max((one.examples.least() as f64 / TAIL_PART).min(TAIL_TIME));
-            }
-            own *= if one.is_queue() { QUEUE_WEIGHT } else { felt };
+            let (delay, felt) = (one.delay, one.felt_share);
+            let own = delay.per_affected * if one.is_queue() { QUEUE_WEIGHT } else { felt };
             (added, largest) = (added + own, largest.max(own));
             share += delay.per_affected * felt / delay.usual_duration.max(1.0);
         }
@@ -100,7 +95,6 @@ impl<'e, 's> Verdict<'e, 's> {
         let causes = causes.iter().map(|cause| Assessment {
             findings: &cause.evidence,
             margin: 1.0,
-            counts_slowest: false,
             is_time_dismissed: false,
         });
         Self {

@@ -15,11 +15,8 @@ use crate::thresholds::*;
 pub(crate) struct Suspect<'e, 's> {
     pub service: &'s str,
     pub score: f64,
-    /// The part of the score for the strongest change in its own spans, and whether that is in errors.
+    /// The part of the score for the strongest change in its own spans.
     pub own: f64,
-    pub has_own_errors: bool,
-    /// The part for its edges, if a neighbor explains them better.
-    pub reduced_network: Option<f64>,
     /// The strongest first; at least one.
     pub evidence: Vec<&'e Evidence<'s>>,
 }
@@ -92,9 +89,7 @@ impl<'e, 's> Suspects<'e, 's> {
             let is_external = one.role() == Some(Role::External);
             let is_call = is_external || one.role() == Some(Role::Call);
             let Some(time) = one.time().filter(|_| is_call) else {
-                if strength(one) > suspect.own {
-                    (suspect.own, suspect.has_own_errors) = (strength(one), one.is_errors());
-                }
+                suspect.own = suspect.own.max(strength(one));
                 continue;
             };
             if is_external {
@@ -105,7 +100,7 @@ impl<'e, 's> Suspects<'e, 's> {
             edge.shifts += one.shift * time.spans;
             edge.calls += time.spans;
             edge.harm += if one.shift > 0.0 { one.harm } else { 0.0 };
-            edge.is_slow |= one.is_shifted() && !one.is_noise && !time.is_slight;
+            edge.is_slow |= one.is_shifted() && !one.is_noise && !time.is_background;
             edge.is_external |= is_external && one.is_shifted();
             if caller != one.blamed && one.is_notable() {
                 suspects.entry(caller).or_default().evidence.push(one);

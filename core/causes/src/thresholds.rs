@@ -103,9 +103,6 @@ pub const LARGER_REMAINDER: f64 = 3.0;
 /// A busy host, a pause or a burst can add so much to a call, and what such a finding counts for.
 pub const NOISE_TIME: f64 = 50.0 * MILLISECOND;
 pub const NOISE_WEIGHT: f64 = 0.25;
-/// The mean wait in a queue that a burst can explain, and the same if it is in a tail.
-pub const BURST_WAIT: f64 = 100.0 * MILLISECOND;
-pub const BURST_WAIT_IN_TAIL: f64 = 500.0 * MILLISECOND;
 /// A busy host shows in so many unrelated groups, whose spans take at least so long.
 pub const LEAST_WITNESSES: usize = 3;
 pub const LEAST_WITNESS_TIME: f64 = 0.3 * MILLISECOND;
@@ -121,8 +118,8 @@ pub const FULL_HARM_SHARE: f64 = 0.25;
 pub const LEAST_SCORE: f64 = 0.05;
 /// A cause that ranks behind another has at most this share of its score.
 pub const SCORE_BEHIND: f64 = 0.9;
-/// A delay is slight if it is under this part of another one. A query with `SLOW_QUERY` more explains any wait for a connection.
-pub const SLIGHT_PART: f64 = 10.0;
+/// A query explains the added wait for a connection if it has gained this part of that, or this time.
+pub const QUERY_PART: f64 = 10.0;
 pub const SLOW_QUERY: f64 = 100.0 * MILLISECOND;
 /// A consumer that takes so many times as long explains its backlog.
 pub const SLOWER_CONSUMER: f64 = 1.5;
@@ -137,12 +134,8 @@ pub const MINOR_ERRORS: f64 = 0.01;
 pub const HARMLESS_TIME: f64 = 2.0 * MILLISECOND;
 /// A brief slowdown that is over is a change only if it has added so much to a request.
 pub const PAUSE_TIME: f64 = SECOND;
-/// A tail counts with this part of its slowest spans, up to this time.
-pub const TAIL_PART: f64 = 8.0;
-pub const TAIL_TIME: f64 = 2.0 * MINOR_TIME;
-/// A change has to be so many times as large if it is not clear, or if drift or one pause could explain it.
+/// A change has to be so many times as large if it is not clear.
 pub const UNCLEAR_MARGIN: f64 = 3.0;
-pub const FAINT_MARGIN: f64 = 2.0;
 /// Factors and added times of requests that are major whatever the reason, and those that are no noise while they last.
 pub const MAJOR_SLOWDOWNS: [(f64, f64); 2] = [(2.0, 3.0 * NOISE_TIME), (4.0, 0.5 * NOISE_TIME)];
 pub const LASTING_SLOWDOWNS: [(f64, f64); 2] = [(2.0, NOISE_TIME), (3.0, MINOR_TIME)];

@@ -170,7 +170,7 @@ impl<'t> Episode<'t> {
 }
 
 /// Returns whether two rises begin together, and whether they end together.
-pub(crate) fn shared_borders(one: &Sign<'_>, other: &Sign<'_>) -> [bool; 2] {
+pub(super) fn shared_borders(one: &Sign<'_>, other: &Sign<'_>) -> [bool; 2] {
     let shorter = one.period.seconds().min(other.period.seconds());
     let slack = one.track.least_seconds.min(shorter / 2);
     let (precise, vague) = if one.uncertainty <= other.uncertainty {

@@ -35,8 +35,8 @@ pub(crate) struct SpanTime {
     pub mean_shift: Option<f64>,
     /// Some spans have changed rather than all.
     pub is_tail: bool,
-    /// It is too small or too far from any request to show a slow network.
-    pub is_slight: bool,
+    /// Its requests have slowed, but by far less, and do not wait for it.
+    pub is_background: bool,
     /// The nanoseconds of a span at which the baseline ends. None: not known.
     pub usual_limit: Option<u64>,
     /// The weight of the observed spans.

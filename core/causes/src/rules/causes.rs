@@ -40,12 +40,6 @@ fn lone_edge<'s>(networks: &BTreeMap<&str, Network<'s>>, service: &str) -> Optio
     })
 }
 
-impl Suspect<'_, '_> {
-    fn reduce_network(&mut self, score: f64) {
-        (self.reduced_network, self.score) = (Some(score), self.own + score);
-    }
-}
-
 /// The only slow edge of a service is better explained by a neighbor whose edges are mostly slow, or else by a callee without spans.
 pub fn discount_neighbors(Suspects { all, networks, .. }: &mut Suspects<'_, '_>) -> bool {
     let are_most = |edges: EdgeCount| 2 * edges.slow > edges.all;
@@ -58,7 +52,7 @@ pub fn discount_neighbors(Suspects { all, networks, .. }: &mut Suspects<'_, '_>)
     });
     change_each(explained, |(suspect, neighbor)| {
         let own = networks[suspect.service].score;
-        suspect.reduce_network(own.min(networks[neighbor].score) / 2.0);
+        suspect.score = suspect.own + own.min(networks[neighbor].score) / 2.0;
     })
 }
 
@@ -68,18 +62,10 @@ pub fn restore_two_slow_peers(Suspects { all, networks, .. }: &mut Suspects<'_, 
         let is_peer = lone.edge.is_incoming && lone.edge.is_external;
         is_peer && lone.of_neighbor.slow == 2 && lone.alike.slow < lone.alike.all
     };
-    let reduced = all.iter_mut().filter(|one| one.reduced_network.is_some());
+    let whole = |one: &Suspect<'_, '_>| one.own + networks[one.service].score;
+    let reduced = all.iter_mut().filter(|one| one.score < whole(one));
     let peers = reduced.filter(|one| lone_edge(networks, one.service).is_some_and(is_one_of_two));
-    change_each(peers, |one| one.reduce_network(networks[one.service].score))
-}
-
-/// The errors of a caller may be the timeouts of its slow call, which must not count twice.
-pub fn count_timeouts_once(Suspects { all, networks, .. }: &mut Suspects<'_, '_>) -> bool {
-    let callers = all.iter_mut().filter_map(|one| {
-        let is_caller = one.has_own_errors && !lone_edge(networks, one.service)?.edge.is_incoming;
-        is_caller.then_some(((one.reduced_network? - one.own).max(0.0), one))
-    });
-    change_each(callers, |(rest, one)| one.reduce_network(rest))
+    change_each(peers, |one| one.score = whole(one))
 }
 
 /// Messages also wait because their consumer has become slower. Whatever slows it down then comes first.
@@ -117,7 +103,7 @@ pub fn rank_pools_behind_databases(suspects: &mut Suspects<'_, '_>) -> bool {
                 && query.operation.service == wait.operation.service
                 && (wait.peer.is_empty() || wait.peer == query.peer);
             let is_callee = has_role(query, Role::Own) && *query.operation.service == *wait.peer;
-            let least = (wait.added_per_span() / SLIGHT_PART).min(SLOW_QUERY);
+            let least = (wait.added_per_span() / QUERY_PART).min(SLOW_QUERY);
             (is_query || is_callee) && query.added_per_span() >= least
         };
         let databases = suspects.all.iter_mut().filter(|suspect| {

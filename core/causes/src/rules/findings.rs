@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use vivace_semconv::is_connect_name;
 
-use super::change_each;
 use crate::evidence::{Evidence, Findings, Measure};
 use crate::record::SpanPurpose;
 use crate::strata::{Compared, rows_with};
@@ -35,7 +34,7 @@ pub fn discount_background_work(findings: &mut Findings<'_, '_>) -> bool {
         has_background |= one.felt_share < BACKGROUND_SHARE;
         if one.felt_share < BACKGROUND_SHARE && strata.keys().any(|at| has_slowed[*at]) {
             one.harm = one.harm.min(OFF_PATH_WEIGHT * gained);
-            one.change_time(|time| time.is_slight = true);
+            one.change_time(|time| time.is_background = true);
         }
     }
     has_background
@@ -69,17 +68,4 @@ pub fn dismiss_explained_silence(findings: &mut Findings<'_, '_>) -> bool {
         one.is_silence() && one.shift < SILENCE_SHIFT && services.contains(one.blamed)
     });
     explained.count() > 0
-}
-
-/// Beside one slow call, a millisecond on the others does not make a slow network.
-pub fn mark_slight_delays(findings: &mut Findings<'_, '_>) -> bool {
-    let calls = (findings.notable()).filter(|one| one.is_work() && !one.peer.is_empty());
-    let largest = calls.map(Evidence::added_per_span).fold(0.0, f64::max);
-    let slight = findings.all.iter_mut().filter(|one| {
-        matches!(one.role(), Some(Role::Call | Role::External))
-            && one.is_work()
-            && one.is_shifted()
-            && one.added_per_span() < largest.min(SLOW_QUERY) / SLIGHT_PART
-    });
-    change_each(slight, |one| one.change_time(|time| time.is_slight = true))
 }

@@ -30,10 +30,9 @@ pub(crate) const RISES: Stage<fn(&mut OperationSearch<'_, '_>) -> bool> = &[
     ("hidden_failures", rises::add_hidden_failures),
     ("slow_tail", rises::add_slow_tails),
 ];
-pub(crate) const EPISODES: Stage<fn(&mut Vec<Episode<'_>>) -> bool> = &[
+pub(crate) const EPISODES: Stage<fn(&mut [Episode<'_>]) -> bool> = &[
     ("outage_start", episodes::date_by_outage),
     ("outage_operation", episodes::lead_by_fatal_errors),
-    ("echo", episodes::dismiss_echoes),
 ];
 pub(crate) const PEERS: Stage<fn(&mut Peers<'_>) -> bool> = &[
     ("scheduled_messages", peers::drop_scheduled_messages),
@@ -65,28 +64,21 @@ pub(crate) const FINDINGS: Stage<fn(&mut Findings<'_, '_>) -> bool> = &[
     ("remainder", remainder::add_remainders),
     ("explained_silence", findings::dismiss_explained_silence),
     ("moved_callee", noise::mark_moved_callees),
-    ("short_backlog", noise::discount_short_backlogs),
     ("pause", noise::discount_pauses),
     ("busy_host", noise::discount_busy_host),
-    ("slight_delay", findings::mark_slight_delays),
 ];
 pub(crate) const CAUSES: Stage<fn(&mut Suspects<'_, '_>) -> bool> = &[
     ("slow_neighbor", causes::discount_neighbors),
     ("two_slow_peers", causes::restore_two_slow_peers),
-    ("timeouts_of_edge", causes::count_timeouts_once),
     ("slow_consumer", causes::rank_backlogs_behind_consumers),
     ("drained_pool", causes::rank_pools_behind_databases),
 ];
 pub(crate) const VERDICT: Stage<fn(&mut Verdict<'_, '_>) -> bool> = &[
-    ("harmful_tail", verdict::count_slowest_of_tails),
     ("unclear_change", verdict::doubt_unclear_change),
-    ("faint_change", verdict::doubt_faint_change),
-    ("lone_tail", verdict::doubt_lone_tails),
     ("uncertain_minor", verdict::dismiss_uncertain_minor),
     ("mostly_noise", verdict::dismiss_mostly_noise),
     ("slower_requests", verdict::keep_slower_requests),
     ("brief_change", verdict::limit_brief_change),
-    ("harmed_baseline", verdict::raise_for_harmed_baseline),
 ];
 
 /// The rules that an analysis applies. Vivace applies all; the cases show that each one is needed by doing without it.

@@ -27,14 +27,6 @@ pub fn mark_moved_callees(findings: &mut Findings<'_, '_>) -> bool {
     change_each(moved, |one| one.is_noise = true)
 }
 
-/// Any burst leaves a short backlog.
-pub fn discount_short_backlogs(findings: &mut Findings<'_, '_>) -> bool {
-    discount(&mut findings.all, |one| match one.is_tail() {
-        true => one.is_queue() && one.added_per_span() < BURST_WAIT_IN_TAIL,
-        false => one.is_queue() && one.added_per_span() < BURST_WAIT,
-    })
-}
-
 /// In a range with pauses or bursts, a tail or a backlog counts only where the timeline shows that it lasts.
 pub fn discount_pauses(findings: &mut Findings<'_, '_>) -> bool {
     let lasting = findings.change.and_then(|one| one.real_tails.as_ref());

@@ -31,34 +31,10 @@ impl Verdict<'_, '_> {
     }
 }
 
-/// A tail harms its few requests far more than their mean says.
-pub fn count_slowest_of_tails(verdict: &mut Verdict<'_, '_>) -> bool {
-    verdict.reassess(|cause| cause.counts_slowest = true)
-}
-
 /// A range without a clear change was searched for its largest difference.
 pub fn doubt_unclear_change(verdict: &mut Verdict<'_, '_>) -> bool {
     verdict.change.is_some_and(|change| !change.is_clear)
         && change_each(&mut verdict.causes, |cause| cause.margin = UNCLEAR_MARGIN)
-}
-
-/// Drift alone makes a faint change.
-pub fn doubt_faint_change(verdict: &mut Verdict<'_, '_>) -> bool {
-    (verdict.change).is_some_and(|change| change.is_clear && change.is_faint)
-        && change_each(&mut verdict.causes, |cause| cause.margin = FAINT_MARGIN)
-}
-
-/// Without a timeline, a tail may be one pause.
-pub fn doubt_lone_tails(verdict: &mut Verdict<'_, '_>) -> bool {
-    let may_dismiss = !verdict.is_mostly_noise();
-    verdict.change.is_none()
-        && verdict.reassess(|cause| {
-            if cause.findings.iter().all(|one| one.is_tail()) {
-                cause.margin = FAINT_MARGIN;
-                let is_small = matches!(cause.slowdown(), (..TAIL_TIME, Severity::Minor));
-                cause.is_time_dismissed = may_dismiss && is_small;
-            }
-        })
 }
 
 /// A minor slowdown is none if it has ended or is in doubt. Brief ones and those amid noise have rules of their own.
@@ -108,14 +84,4 @@ pub fn limit_brief_change(verdict: &mut Verdict<'_, '_>) -> bool {
         verdict.most = Severity::Minor;
     }
     verdict.is_brief()
-}
-
-/// A change may be larger than it looks if the baseline has part of another one.
-pub fn raise_for_harmed_baseline(verdict: &mut Verdict<'_, '_>) -> bool {
-    let is_harmed = verdict.change.is_some_and(|one| one.has_harmed_baseline);
-    let applies = is_harmed && verdict.severity() == Severity::Minor;
-    if applies {
-        (verdict.least, verdict.most) = (Severity::Major, Severity::Major);
-    }
-    applies
 }

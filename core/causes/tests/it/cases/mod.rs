@@ -1,4 +1,4 @@
-//! The table of cases: ten minutes of traffic, and what the answer must say about them.
+//! The table of cases: ten minutes of traffic, and what the answer must say about them. Each rule has a case that fails without it.
 
 mod connections;
 mod messaging;
@@ -7,6 +7,7 @@ mod outages;
 mod peers;
 mod steps;
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use vivace_causes::{FindingDetail, FindingType, Parent, Period, Rules, Status};
@@ -16,6 +17,14 @@ use crate::traffic::{Answer, Names, SECOND, Traffic};
 
 /// The Unix second in which each case begins.
 const START: u64 = 1_800_000_000;
+
+/// The rules that no case needs, each with the traffic that gets wrong answers without it. The noisy hours are those of the soak.
+const NEEDED_BY_RECORDINGS: [(&str, &str); 4] = [
+    ("pause", "the noisy hours"),
+    ("unclear_change", "the noisy hours"),
+    ("uncertain_minor", "the noisy hours"),
+    ("mostly_noise", "shop-tuning and shop-held-out"),
+];
 
 #[derive(Clone, Copy)]
 enum Question {
@@ -178,4 +187,14 @@ fn each_case_holds_and_fails_without_the_rules_that_it_needs() {
         }
     }
     assert!(faults.is_empty(), "{}", faults.join("\n\n"));
+}
+
+#[test]
+fn each_rule_is_needed_by_a_case_or_a_recording() {
+    let mut needed = Vec::from_iter(table().into_iter().flat_map(|case| case.needed_rules));
+    needed.extend(NEEDED_BY_RECORDINGS.map(|(rule, _)| rule));
+    assert_eq!(
+        BTreeSet::from_iter(needed),
+        BTreeSet::from_iter(Rules::names())
+    );
 }

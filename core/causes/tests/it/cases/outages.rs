@@ -40,7 +40,10 @@ fn timeouts() -> Vec<Case> {
             ]
         })
         .unchanged(),
-        case("all calls time out without an error", unmarked(1)).first("cache"),
+        case("all calls time out without an error", unmarked(1))
+            .first("cache")
+            .needs("errors_of_slowdown")
+            .needs("unmarked_timeouts"),
         case("some calls time out without an error", unmarked(5)).first("cache"),
     ]
 }
