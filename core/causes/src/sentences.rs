@@ -7,7 +7,7 @@ use crate::ranking::Outcome;
 use crate::report::{Finding, FindingType, Report};
 use crate::score::Suspect;
 use crate::sides::Sides;
-use crate::summary::{FOREGROUND, Operation, Role, THROTTLED};
+use crate::summary::{FOREGROUND, Operation, Role, SERVER, THROTTLED};
 use crate::sums::{Requests, SECOND};
 use crate::thresholds::CLEAR_GROWTH;
 
@@ -198,6 +198,9 @@ fn of_errors(evidence: &Evidence<'_>, rose: &str) -> String {
             format!("Errors that begin in {spans} {rose}, mostly as 429 or RESOURCE_EXHAUSTED")
         }
         ("", _) => format!("Errors that begin in {spans} {rose}"),
+        (peer, _) if evidence.operation.kind == SERVER => {
+            format!("Errors of {spans} {rose}, as it has stopped calling {peer}")
+        }
         (peer, _) => format!("Errors that begin in the call of {spans} to {peer} {rose}"),
     }
 }

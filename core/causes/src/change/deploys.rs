@@ -54,10 +54,17 @@ pub(super) fn around(timelines: &[(Summary, Coverage)], time: u64) -> Vec<Deploy
         }
     }
     let (mut new, width) = (Vec::new(), 1 << first.version_shift());
-    for (version, seen) in versions {
+    for (&version, seen) in &versions {
         // It may have run until the end of each period in which it was seen.
         let ends = (seen.iter()).map(|second| (second | (width - 1)).saturating_add(1));
-        let absences = [0].into_iter().chain(ends).zip(&seen);
+        // One that another has replaced by then cannot have made the change. One that has crashed can.
+        let end = ends.clone().max().unwrap_or(u64::MAX);
+        let of_service = versions.range((version.0, "")..);
+        let mut others = of_service.take_while(|(other, _)| other.0 == version.0);
+        if end <= time && others.any(|(_, seen)| seen.last() >= Some(&end)) {
+            continue;
+        }
+        let absences = [0].into_iter().chain(ends).zip(seen);
         let mut absences = Vec::from_iter(absences.map(|(start, &end)| Period { start, end }));
         absences.retain(|absence| absence.seconds() >= width);
         if absences.len() > MOST_APPEARANCES {

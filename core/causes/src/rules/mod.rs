@@ -5,6 +5,7 @@ mod causes;
 mod episodes;
 mod errors;
 mod findings;
+mod lost_callees;
 mod noise;
 mod peers;
 mod remainder;
@@ -30,9 +31,10 @@ pub(crate) const RISES: Stage<fn(&mut OperationSearch<'_, '_>) -> bool> = &[
     ("hidden_failures", rises::add_hidden_failures),
     ("slow_tail", rises::add_slow_tails),
 ];
-pub(crate) const EPISODES: Stage<fn(&mut [Episode<'_>]) -> bool> = &[
+pub(crate) const EPISODES: Stage<fn(&mut Vec<Episode<'_>>) -> bool> = &[
     ("outage_start", episodes::date_by_outage),
     ("outage_operation", episodes::lead_by_fatal_errors),
+    ("outage_onset", episodes::join_onsets),
 ];
 pub(crate) const PEERS: Stage<fn(&mut Peers<'_>) -> bool> = &[
     ("scheduled_messages", peers::drop_scheduled_messages),
@@ -62,6 +64,14 @@ pub(crate) const FINDINGS: Stage<fn(&mut Findings<'_, '_>) -> bool> = &[
     ("unmarked_timeouts", errors::discount_unmarked_timeouts),
     ("symptom_calls", findings::dismiss_symptom_calls),
     ("remainder", remainder::add_remainders),
+    (
+        "unanswered_address",
+        lost_callees::blame_callee_for_its_address,
+    ),
+    (
+        "callee_given_up",
+        lost_callees::blame_callee_that_is_given_up,
+    ),
     ("explained_silence", findings::dismiss_explained_silence),
     ("moved_callee", noise::mark_moved_callees),
     ("pause", noise::discount_pauses),

@@ -5,6 +5,7 @@ mod messaging;
 mod noise;
 mod outages;
 mod peers;
+mod proxies;
 mod steps;
 
 use std::collections::BTreeSet;
@@ -158,6 +159,7 @@ pub fn table() -> Vec<Case> {
         noise::cases(),
         outages::cases(),
         peers::cases(),
+        proxies::cases(),
     ];
     parts.into_iter().flatten().collect()
 }

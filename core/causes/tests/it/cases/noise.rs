@@ -115,6 +115,12 @@ fn baselines() -> Vec<Case> {
         })
         .first("db")
         .and(|answer| answer.finding().observed > 0.25),
+        case("a version was rolled back before the fault", |second| {
+            let version = ["1", "2"][usize::from((300..312).contains(&second))];
+            request([query(late(second, 5, 300))]).on(version, "")
+        })
+        .first("db")
+        .and(|answer| answer.changes[0].deploy.is_none()),
         case("a caller is rolled back", |second| {
             let version = if (100..LATE).contains(&second) {
                 "2"
