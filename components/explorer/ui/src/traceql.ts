@@ -41,12 +41,12 @@ export const anyOf = (conditions: string[]): string =>
 const URL_BYTES = 5500
 
 /** Whether one query can have all these conditions. */
-export const fitsUrl = (conditions: string[]): boolean =>
-  String(new URLSearchParams({ q: anyOf(conditions) })).length <= URL_BYTES
+export const fitsUrl = (conditions: string[], bytes: number = URL_BYTES): boolean =>
+  String(new URLSearchParams({ q: anyOf(conditions) })).length <= bytes
 
 /** The items whose conditions one query has room for. Earlier ones are preferred. */
-export function fitting<T>(items: T[], conditionOf: (item: T) => string): T[] {
+export function fitting<T>(items: T[], conditionOf: (item: T) => string, bytes?: number): T[] {
   const taken: T[] = []
-  for (const item of items) if (fitsUrl([...taken, item].map(conditionOf))) taken.push(item)
+  for (const item of items) if (fitsUrl([...taken, item].map(conditionOf), bytes)) taken.push(item)
   return taken
 }

@@ -1,6 +1,7 @@
 // Errors grouped by exception type and message.
 import { expect, test } from 'vitest'
 import { KIND, type Span } from '../dev/otlp.mjs'
+import { ERROR_CASES } from './error-cases'
 import { expectAccessible, MINUTE, span, texts, useSpans, windowAt } from './fixture'
 
 const USUAL = windowAt(0)
@@ -10,6 +11,8 @@ const NESTED = windowAt(3)
 const NESTED_FLOOD = windowAt(4)
 const MANY_PEERS = windowAt(5)
 const SIMILAR = windowAt(6)
+const CASES = windowAt(7)
+const UNANSWERED = windowAt(8)
 
 const thrown = (start: number, type: string, message: string, service = 'api') =>
   span(start, {
@@ -59,6 +62,28 @@ function throwing(name: string, exceptions: [string, string][], below?: string):
 }
 
 const open = useSpans(() => [
+  // All cases are one operation, and each has its own count.
+  ...ERROR_CASES.flatMap(({ status, attributes, events }, i) =>
+    times(i + 1, () =>
+      span(CASES + MINUTE, {
+        kind: KIND.client,
+        error: status,
+        attributes,
+        events: events.map((event) => ({ name: 'exception', at: CASES + MINUTE, attributes: event })),
+      }),
+    ),
+  ),
+  ...[
+    post({ 'server.address': 'stock', 'server.port': 81 }),
+    post({ 'peer.service': 'tax' }),
+    post({ 'server.address': 'stock', 'error.type': 'Timeout' }),
+    post({ 'server.address': 'mail', 'error.type': 'Timeout' }),
+    {
+      ...post({ 'server.address': 'etcd', 'server.port': 2379 }),
+      name: 'KV/Put',
+      error: 'deadline exceeded',
+    },
+  ].flatMap((call, i) => times(5 - i, () => span(UNANSWERED + MINUTE, call))),
   ...times(5100, (i) => span(MANY_PEERS + MINUTE, local(1000 + i, 503))),
   ...times(1100, (i) => thrown(SIMILAR + MINUTE, 'Low', `balance ${i % 4 ? '' : '-'}${i + 1} too low`)),
   ...times(40, (i) => thrown(SIMILAR + MINUTE, 'Refused', `code ${i < 9 ? 404 : 900_000 + i}`)),
@@ -86,7 +111,7 @@ const open = useSpans(() => [
   ...times(70, (i) =>
     throwing('ship', [['Error', `parcel ${i} is lost`]], i % 2 ? 'card declined' : ''),
   ).flat(),
-  // The first exception is rare, and the second has a template with many messages.
+  // The first exception is handled, and the second has a template with many messages.
   ...times(60, (i) =>
     throwing(
       'mail',
@@ -241,13 +266,13 @@ test('failures pass through spans that succeed but not through queues, and calls
   const page = await open('errors', NESTED)
   const echo = (text: string): string => `${text} api passes on the error of a span below it`
   await texts(page.locator('.error-message')).toEqual([
-    'pool api',
-    'mail api',
+    'pool pool api',
+    'mail mail api',
     'order api',
     'POST → localhost:82 HTTP 503 api',
     'POST → old gRPC status 14 api',
     'POST (no message) api',
-    'Closed early api',
+    'Closed early POST → localhost:82 api',
     ...['POST → localhost:81 HTTP 500', 'handler', 'consume'].map(echo),
   ])
   await texts(page.locator('[data-label=Count]')).toEqual([...'6554321665'])
@@ -269,15 +294,15 @@ test('among thousands of messages, only the groups that pass failures on come la
   const echo = (text: string): string => `${text} api passes on the error of a span below it`
   await texts(page.locator('.error-message')).toEqual([
     'card declined api',
-    'Error cart * is empty api',
+    'Error root cause api',
     'Error parcel * is lost api',
-    ...['Upstream payment * failed', 'Error stock * is unknown', 'First no route'].map(echo),
+    ...['Upstream payment * failed', 'Error stock * is unknown', 'Second payment * failed'].map(echo),
   ])
 })
 
-test('among thousands of messages, a span counts only under its first exception', async () => {
+test('among thousands of messages, a span counts only under the exception that ended it', async () => {
   const page = await open('errors', NESTED_FLOOD)
-  const counts = [1275, 90, 70, 1100, 80, 60]
+  const counts = [1275, 90, 70, 1130, 80, 30]
   await texts(page.locator('[data-label=Count]')).toEqual(counts.map((count) => count.toLocaleString('en')))
   await texts(page.locator('[data-label=Example] a')).toHaveLength(counts.length)
   const trends = await page
@@ -286,13 +311,13 @@ test('among thousands of messages, a span counts only under its first exception'
   expect(trends).toEqual(counts)
 })
 
-test('similar templates share no span, and a type is not shown with the message of another exception', async () => {
+test('similar templates share no span, and a type is shown with its own message', async () => {
   const page = await open('errors', SIMILAR)
   await texts(page.locator('.error-message > a')).toEqual([
     'Low balance * too low',
     'Refused code *',
     'Refused code 404',
-    'NullPointer',
+    'Outer no',
   ])
   await texts(page.locator('[data-label=Count]')).toEqual(['1,100', '31', '9', '3'])
 })
@@ -300,4 +325,30 @@ test('similar templates share no span, and a type is not shown with the message 
 test('calls to more peers than a response holds make the page say that it is incomplete', async () => {
   const page = await open('errors', MANY_PEERS)
   await page.getByText('There are too many kinds of messages to count all').waitFor()
+})
+
+test('each case of core/semconv is a group with its type, code and message', async () => {
+  const page = await open('errors', CASES)
+  const cases = ERROR_CASES.toReversed()
+  await texts(page.locator('[data-label=Count]')).toEqual(cases.map((_, i) => String(cases.length - i)))
+  for (const [i, { error }] of cases.entries()) {
+    const row = page.locator('.error-message').nth(i)
+    await row.scrollIntoViewIfNeeded()
+    const parts = [error.type, error.message || error.code].filter(Boolean)
+    await texts(row).toEqual([expect.stringMatching(parts.join('.*') || 'no message')])
+  }
+  await expect
+    .poll(() => page.locator('.sparkline').evaluateAll((all) => all.map((svg) => parseInt(svg.ariaLabel!))))
+    .toEqual(cases.map((_, i) => cases.length - i))
+})
+
+test('calls without a response name their operation and peer', async () => {
+  const page = await open('errors', UNANSWERED)
+  await texts(page.locator('.error-message')).toEqual([
+    'POST → stock:81 (no message) api',
+    'POST → tax (no message) api',
+    'POST → stock Timeout api',
+    'POST → mail Timeout api',
+    'deadline exceeded KV/Put → etcd:2379 api',
+  ])
 })

@@ -7,13 +7,10 @@ import { spansQuery, splitQuery, withHint } from '../query'
 import type { Range } from '../range'
 import { NO_WRITER } from '../semconv/writers'
 import { allOf, anyOf, fitting, quote } from '../traceql'
+import { noneOf, type Exception } from './handled'
+import { ADDED, isOfEvent, label, MESSAGE, OPERATION, STATUS, THROWN, TYPE, withLabels } from './labels'
 import { template, templatePattern } from './template'
 
-export const TYPE = 'event.exception.type'
-export const MESSAGE = 'event.exception.message'
-export const STATUS = 'statusMessage'
-export const THROWN: string = `(${TYPE} != "" || ${MESSAGE} != "")`
-export const OPERATION: string[] = ['resource.service.name', 'name']
 /** Series of the first response. If there are fewer, no other query is needed. */
 const FIRST_PAGE = 1000
 export const PAGE = 5000
@@ -22,23 +19,14 @@ const ROUNDS = 32
 /** With so many messages, a template is worth a query of its own. */
 const FLOOD = 20
 
-export interface Failures {
+export interface Counted {
   values: Value[]
-  /** A message may stand for all others of its template. */
-  byTemplate: boolean
   /** Some messages are missing. */
   incomplete: boolean
 }
 
-/** The `limit` largest groups of the failed spans that meet a condition, and whose first exception meets `ofFirst`. */
-export type Count = (condition: string, by: string[], limit: number, ofFirst?: string) => Promise<Value[]>
-
-/** The server names a missing attribute `nil`, or leaves its label out. */
-export const label = (labels: Labels, key: string): string =>
-  labels[key] === 'nil' ? '' : (labels[key] ?? '')
-
-export const hasException = (labels: Labels): boolean =>
-  Boolean(label(labels, TYPE) || label(labels, MESSAGE))
+/** The `limit` largest groups of the failed spans that pass each filter, and whose fatal exception meets `ofEvent`. */
+export type Count = (filters: string[], by: string[], limit: number, ofEvent?: string) => Promise<Value[]>
 
 /** A template with many messages. */
 interface Flood {
@@ -59,17 +47,17 @@ function floodsOf(values: Value[], field: string): Flood[] {
 }
 
 /** Counts by the messages in `field`. Floods, first those in `seen`, are taken out until the rest fits a response. */
-async function countByTemplate(
+export async function countByTemplate(
   count: Count,
-  condition: string,
+  [condition = '', ...filters]: string[],
+  by: string[],
   field: string,
   seen: Value[],
-): Promise<Omit<Failures, 'byTemplate'>> {
-  const by = [...OPERATION, TYPE]
+): Promise<Counted> {
   const countWhere = (ofField: string, labels: string[]): Promise<Value[]> =>
-    field === MESSAGE
-      ? count(condition, labels, PAGE, ofField)
-      : count(allOf(condition, ofField), labels, PAGE)
+    isOfEvent(field)
+      ? count([condition, ...filters], labels, PAGE, ofField)
+      : count([allOf(condition, ofField), ...filters], labels, PAGE)
   let floods: Flood[] = []
   let rest = seen
   for (let round = 0; round < ROUNDS; round++) {
@@ -78,24 +66,24 @@ async function countByTemplate(
     floods = more
     const unmatched = `!(${anyOf(floods.map((flood) => flood.condition))})`
     // A negated pattern does not match an exception that has no message.
-    const others = field === MESSAGE ? anyOf([`${MESSAGE} = nil`, unmatched]) : unmatched
+    const others = isOfEvent(field) ? anyOf([`${field} = nil`, unmatched]) : unmatched
     rest = await countWhere(floods.length > 0 ? others : '', [...by, field])
     if (rest.length < PAGE) break
   }
   const counted = await Promise.all(
     floods.map(async (flood) =>
-      (await countWhere(flood.condition, by)).map((one) => ({
-        ...one,
-        labels: { ...one.labels, [field]: flood.example },
-      })),
+      (await countWhere(flood.condition, by)).map((one) =>
+        withLabels(one, { [field]: flood.example, [ADDED.example]: 'true' }),
+      ),
     ),
   )
   const pages = [rest, ...counted]
   return { values: pages.flat(), incomplete: pages.some(({ length }) => length >= PAGE) }
 }
 
-const statusKey = ({ labels }: Value): string =>
-  `${groupKey(labels, OPERATION)}\0${templatePattern(template(label(labels, STATUS)))}`
+/** Is equal for the counts with the same labels `by`, and the same template in `field`. */
+export const templateKey = (labels: Labels, by: string[], field: string): string =>
+  `${groupKey(labels, by)}\0${templatePattern(template(label(labels, field)))}`
 
 /** Counts, less some of their spans. */
 export function subtract(all: Value[], some: Value[], keyOf: (one: Value) => string): Value[] {
@@ -109,37 +97,55 @@ export function subtract(all: Value[], some: Value[], keyOf: (one: Value) => str
 }
 
 /**
- * The query's spans whose first exception meets a condition, given to a metrics function. Without the hint, the filter would test
- * all exceptions of a span, and the labels could have the type of one and the message of another.
+ * The query's failed spans that pass each filter and whose fatal exception meets a condition, given to a metrics function. With the hint,
+ * that condition and the labels read one event: the first that the earliest filter has matched. So that filter skips the handled ones.
  */
-export function firstExceptionQuery(query: string, condition: string, metrics: string): string {
-  const { spans, hints } = splitQuery(query)
-  return withHint(`${spans} | { ${condition || 'true'} } | ${metrics} ${hints}`, 'first_event=true')
+export function failedQuery(
+  query: string,
+  handled: Exception[],
+  [first = '', ...others]: string[],
+  ofEvent: string,
+  metrics: string,
+): string {
+  // Beside a filter on events, the first filter would choose the event.
+  const isEarly = handled.length === 0
+  const { spans, hints } = splitQuery(
+    spansQuery(query, allOf('status = error', NO_WRITER, isEarly ? first : '')),
+  )
+  const choice = isEarly ? [] : [`{ ${noneOf(handled)} } || { status = error }`]
+  const filters = [isEarly ? '' : first, ...others, ofEvent || 'true']
+    .filter(Boolean)
+    .map((one) => `{ ${one} }`)
+  return withHint(`${[spans, ...choice, ...filters, metrics].join(' | ')} ${hints}`, 'first_event=true')
 }
 
 export const counter =
-  (query: string, range: Range, signal: AbortSignal): Count =>
-  async (condition, by, limit, ofFirst = '') => {
-    const failed = spansQuery(query, allOf('status = error', NO_WRITER, condition))
-    const counting = firstExceptionQuery(failed, ofFirst, `count_over_time()${byClause(by)} | topk(${limit})`)
+  (query: string, handled: Exception[], range: Range, signal: AbortSignal): Count =>
+  async (filters, by, limit, ofEvent = '') => {
+    const metrics = `count_over_time()${byClause(by)} | topk(${limit})`
+    const counting = failedQuery(query, by.includes(TYPE) ? handled : [], filters, ofEvent, metrics)
     return (await instantQuery(counting, range, signal, limit)).filter(({ value }) => value > 0)
   }
 
-export async function countFailures(count: Count): Promise<Failures> {
-  const first = await count('', [...OPERATION, STATUS, TYPE, MESSAGE], FIRST_PAGE)
-  if (first.length < FIRST_PAGE) return { values: first, byTemplate: false, incomplete: false }
-  const [exceptions, statuses] = await Promise.all([
-    countByTemplate(count, THROWN, MESSAGE, first),
-    countByTemplate(count, '', STATUS, first),
-  ])
+export const firstPage = (count: Count): Promise<Value[]> =>
+  count([], [...OPERATION, STATUS, TYPE, MESSAGE], FIRST_PAGE)
+
+/** Its values are `first`, unless that page is full. */
+export async function countFailures(count: Count, first: Value[]): Promise<Counted> {
+  if (first.length < FIRST_PAGE) return { values: first, incomplete: false }
+  const countBy = (condition: string, field: string): Promise<Counted> =>
+    countByTemplate(count, [condition], [...OPERATION, TYPE], field, first)
+  const [exceptions, statuses] = await Promise.all([countBy(THROWN, MESSAGE), countBy('', STATUS)])
   // TraceQL cannot select spans without an exception. Counted without its message, one that has no type looks like none.
   const lacksType = ({ labels }: Value): boolean => !label(labels, TYPE)
   const untyped = exceptions.values.some(lacksType)
-    ? (await countByTemplate(count, `${MESSAGE} != ""`, STATUS, first)).values.filter(lacksType)
+    ? (await countBy(`${MESSAGE} != ""`, STATUS)).values.filter(lacksType)
     : []
+  const plain = subtract(statuses.values.filter(lacksType), untyped, ({ labels }) =>
+    templateKey(labels, OPERATION, STATUS),
+  )
   return {
-    values: [...exceptions.values, ...subtract(statuses.values.filter(lacksType), untyped, statusKey)],
-    byTemplate: true,
+    values: [...exceptions.values, ...plain.map((one) => withLabels(one, { [ADDED.example]: 'true' }))],
     incomplete: exceptions.incomplete || statuses.incomplete,
   }
 }

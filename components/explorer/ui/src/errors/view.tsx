@@ -20,14 +20,17 @@ import type { Range } from '../range'
 import { link, route } from '../route'
 import { ServiceLink } from '../service/link'
 import { ExampleLink } from './example'
-import { groupQuery, loadGroups, loadTrend, peersQuery, type ErrorGroup, type ErrorGroups } from './groups'
+import { groupQuery, peersQuery, type ErrorGroup } from './groups'
+import { loadGroups, type ErrorGroups } from './load'
 import { masked } from './template'
+import { loadTrend } from './trend'
 import './errors.css'
 
 const ROWS = 100
 const BARS = 40
 const SERVICES = 10
-const CODES = 3
+/** Status codes, and calls, that a row names. */
+const NAMED = 3
 
 /** A result with the filter and range that it belongs to. */
 interface Result extends ErrorGroups {
@@ -62,25 +65,22 @@ function Sparkline({ counts }: { counts: number[] }): VNode {
   )
 }
 
+const firstOf = (texts: string[]): string =>
+  [...texts.slice(0, NAMED), ...(texts.length > NAMED ? ['…'] : [])].join(', ')
+
 function Message({ group, codes }: { group: ErrorGroup; codes: string[] }): VNode {
+  const heading = [group.type, firstOf(codes)].filter(Boolean).join(' ')
   if (group.operation !== undefined) {
     return (
       <>
         {group.operation || 'unnamed'} {group.peer && `→ ${group.peer} `}
-        {codes.length > 0 ? (
-          <b>
-            {codes.slice(0, CODES).join(', ')}
-            {codes.length > CODES && ', …'}
-          </b>
-        ) : (
-          <span class="muted">(no message)</span>
-        )}
+        {heading ? <b>{heading}</b> : <span class="muted">(no message)</span>}
       </>
     )
   }
   return (
     <>
-      {group.type && <b>{group.type} </b>}
+      {heading && <b>{heading} </b>}
       {group.parts.map(({ text, pattern }, i) =>
         pattern ? (
           <span key={i} class="masked" title={`For example: ${text}`}>
@@ -100,13 +100,12 @@ function Row({ group, result }: { group: ErrorGroup; result: Result }): VNode {
   // Each trend costs a request.
   const isSeen = useSeen(row)
   const spans = groupQuery(query, group)
-  const untyped = result.groups.some(({ exception, type }) => exception && !type)
   const loaded = useLoad(isSeen ? JSON.stringify([spans, range]) : null, (signal) =>
-    loadTrend(query, group, untyped, range, signal),
+    loadTrend(result, group, signal),
   )
   // A trend that is fitted to the data begins after the start of the range.
   const begin = loaded.data && range.start > result.activity.whole.start ? range.start : undefined
-  const { counts, firstSeen = begin, lastSeen, codes = [] } = loaded.data ?? {}
+  const { counts, firstSeen = begin, lastSeen, codes = [], calls = [] } = loaded.data ?? {}
   const { from, to } = route.value.params
   const open = useSignal(false)
   const services = useSignal(SERVICES)
@@ -119,6 +118,7 @@ function Row({ group, result }: { group: ErrorGroup; result: Result }): VNode {
             <Message group={group} codes={group.code ? [group.code] : codes} />
           </a>
           {group.status && <p title="The most frequent status message">{shortened(group.status)}</p>}
+          {calls.length > 0 && <p title="The calls that fail with it">{firstOf(calls)}</p>}
           <div class="services muted">
             {group.services.slice(0, services.value).map((service) => (
               <ServiceLink key={service} service={service} />
@@ -147,7 +147,7 @@ function Row({ group, result }: { group: ErrorGroup; result: Result }): VNode {
           )}
         </td>
         <td data-label="Example">
-          {lastSeen && <ExampleLink spans={spans} lastSeen={lastSeen} hasException={group.exception} />}
+          {lastSeen && <ExampleLink spans={spans} lastSeen={lastSeen} group={group} />}
         </td>
         <td>
           <button type="button" aria-expanded={open.value} onClick={() => (open.value = !open.value)}>
@@ -174,7 +174,7 @@ function Groups({ result }: { result: Result }): VNode {
       <h2>
         {count(groups.length, 'error group')}{' '}
         <span class="muted">
-          Failed spans by exception or status message. Those in which failures begin come first
+          Failed spans by the type and message of their error. Those in which failures begin come first
         </span>
       </h2>
       <table class="error-groups" aria-label="Error groups">
@@ -211,9 +211,12 @@ function Groups({ result }: { result: Result }): VNode {
 
 /** Failed spans, grouped by what went wrong. */
 export function ErrorsView(): VNode {
-  const { typed, spans, range, key, fit } = scope.value
+  const { typed, spans, range, key, fit, weighted } = scope.value
   const loaded = useLoad<Result>(`${key} ${fit}`, async (signal) => {
-    const both = Promise.all([loadGroups(spans, range, signal), loadActivity(spans, range, signal, true)])
+    const both = Promise.all([
+      loadGroups(spans, weighted, range, signal),
+      loadActivity(spans, range, signal, true),
+    ])
     const [groups, activity] = await withTypedError(typed, range, signal, both)
     return { ...groups, query: spans, range: (fit && fitted(activity)) || range, activity }
   })
