@@ -13,6 +13,8 @@ const MERGED = windowAt(4)
 const CELERY = windowAt(5)
 const LOCAL = windowAt(6)
 const LITERALS = windowAt(7)
+const PROXIES = windowAt(8)
+const FROZEN = windowAt(9)
 
 /** Each span is the child of the one before. The root is missing, as it is for a reader who may not see its service. */
 function chain(start: number, ...parts: Partial<Span>[]): Span[] {
@@ -55,7 +57,24 @@ function query(start: number, text: string, ms: number, port = 5432): Span[] {
   return [root, span(start, { traceId, parentSpanId, kind: KIND.client, name: 'SELECT', ms, attributes })]
 }
 
+const of = (service: string, kind: number, attributes: Span['attributes'] = {}): Partial<Span> => ({
+  service,
+  kind,
+  attributes,
+})
+const to = (host: string, more: Span['attributes'] = {}) =>
+  of('web', KIND.client, { 'server.address': host, ...more })
+
 const open = useSpans(() => [
+  ...[
+    [to('gate'), of('gateway', KIND.client, { 'http.url': 'http://gate/' }), of('stock', KIND.server)],
+    [to('proxy'), { ...of('proxy', KIND.server), name: 'handler' }, of('catalog', KIND.server)],
+    [to('tax'), { ...of('web', KIND.internal), name: 'retry' }, of('taxes', KIND.server)],
+    [of('web', KIND.server), of('job', KIND.internal), of('job', KIND.internal)],
+    [{ ...to('proxy', { 'http.response.status_code': 404 }), error: '' }, of('proxy', KIND.server)],
+  ].flatMap((parts) => chain(PROXIES + MINUTE, ...parts)),
+  ...chain(FROZEN - MINUTE, to('10.0.0.7'), of('etcd', KIND.server)),
+  ...Array.from({ length: 6 }, () => chain(FROZEN + MINUTE, { ...to('10.0.0.7'), error: 'timeout' })).flat(),
   ...local(8081, {}, api),
   ...local('8081', { name: 'Broker.getConnection' }, api),
   ...local(8081, { error: 'reset' }),
@@ -151,6 +170,38 @@ test('edges have the rate, errors and latency of all calls, also in traces witho
 test('the p95 of an edge is that of all its kinds of calls together', async () => {
   const page = await open('map', MERGED)
   await roughTexts(rows(page)).toEqual(['web api 0.067/s 0 % 10 ms all'])
+})
+
+test('an edge is wherever parent and child differ in their service, also among many spans', async () => {
+  const page = await open('map', PROXIES)
+  const edges = [
+    'web proxy 0.0033/s 50 % (50 % 4xx) 10 ms all failed',
+    ...['gateway stock', 'proxy catalog', 'web gateway', 'web job', 'web taxes'].map(
+      (ends) => `${ends} 0.0017/s 0 % 10 ms all`,
+    ),
+  ]
+  const expectEdges = async (): Promise<void> => {
+    await roughTexts(rows(page)).toEqual(edges)
+    await texts(page.locator('.map-failing')).toEqual([])
+    await rows(page).getByRole('link', { name: 'catalog' }).click()
+    const table = (name: string) => page.getByRole('region', { name }).locator('tbody tr')
+    await roughTexts(table('Callers')).toEqual(['proxy 0.0017/s 0 % 10 ms all'])
+    await table('Callers').getByRole('link', { name: 'proxy' }).click()
+    await roughTexts(table('Callees')).toEqual(['catalog 0.0017/s 0 % 10 ms all'])
+  }
+  await expectEdges()
+  const samples = [{ timestampMs: String(PROXIES + MINUTE), value: 5e5 }]
+  await page.route(
+    (url) => url.searchParams.get('q')?.startsWith('{} | count_over_time() with') ?? false,
+    (route) => route.fulfill({ json: { series: [{ samples }] } }),
+  )
+  await page.evaluate((hash) => (location.hash = hash), `#/map?from=${PROXIES}&to=${PROXIES + 10 * MINUTE}`)
+  await expectEdges()
+})
+
+test('an address that a service has answered before the range is that service', async () => {
+  const page = await open('map', FROZEN)
+  await roughTexts(rows(page)).toEqual(['web etcd 0.01/s 100 % 10 ms all failed'])
 })
 
 test('a filter leaves the whole traces that match it', async () => {

@@ -4,7 +4,7 @@ import { DATABASE, HANDLERS, hasAny, ofSpan, unset } from '../semconv/conditions
 import { CALLEE, HOST, MESSAGING_DESTINATION, MESSAGING_SYSTEM, URL } from '../semconv/table'
 import { NETWORK_WAITS } from '../semconv/waits'
 import { allOf } from '../traceql'
-import { amongServices, isName, literalOf, SERVICE, unnamed } from './labels'
+import { amongServices, CROSSES, isName, literalOf, SERVICE, unnamed } from './labels'
 import { peerName, withPort } from './peers'
 import { fieldOf, type Group, type Reader, type Side } from './reader'
 
@@ -24,6 +24,8 @@ export interface Naming {
   fields: string[]
   /** Some client spans only wait for a connection, and are no calls. The condition for that is long, so it is used only then. */
   skipsWaits: boolean
+  /** The services in which other spans than handlers answer calls too. */
+  answering: string[]
 }
 
 /** The spans of one service with the same target or, if they name none, with the same name. */
@@ -31,6 +33,8 @@ export interface Call extends Group {
   naming: Naming
   /** By the service that answers, with the figures of the calling spans. */
   answers: Group[]
+  /** Its counts are only a part of the spans that it selects. */
+  isPart?: boolean
 }
 
 export const DESTINATIONS: string[] = ofSpan(MESSAGING_DESTINATION)
@@ -38,7 +42,7 @@ export const URLS: string[] = ofSpan(URL)
 /** The first of these that a span has names its peer. */
 const PEERS = ofSpan([...CALLEE, ...HOST])
 /** Spans with one of these lead to a database or a queue, whoever answers them. */
-const SYSTEMS = [...DATABASE, ...ofSpan(MESSAGING_SYSTEM)]
+export const SYSTEMS: string[] = [...DATABASE, ...ofSpan(MESSAGING_SYSTEM)]
 
 /** The namings that spans may use, given the combinations of `PEERS` that they have. */
 export function namingsOf(kind: Kind, found: Labels[], skipsWaits: boolean = false): Naming[] {
@@ -47,7 +51,7 @@ export function namingsOf(kind: Kind, found: Labels[], skipsWaits: boolean = fal
   const namings: Naming[] = []
   const add = (type: Naming['type'], has: string[], fields: string[]): void => {
     const lacks = [...SYSTEMS, ...namings.flatMap((better) => better.has)]
-    namings.push({ kind, type, has, fields, lacks, empty, skipsWaits })
+    namings.push({ kind, type, has, fields, lacks, empty, skipsWaits, answering: [] })
   }
   if (kind === 'producer' && found.length > 0)
     for (const field of DESTINATIONS) add('destination', [field], [field])
@@ -64,11 +68,24 @@ export function namingsOf(kind: Kind, found: Labels[], skipsWaits: boolean = fal
 export const callFields = ({ fields }: Naming, side: Side): string[] =>
   [SERVICE, ...fields].map((field) => fieldOf(side, field))
 
+/** The spans that answer a call, if it is their parent. */
+export const answerCondition = ({ answering }: Naming): string =>
+  answering.length > 0
+    ? `(${HANDLERS} || (${allOf(amongServices(SERVICE, answering), CROSSES)}))`
+    : `(${HANDLERS})`
+
+/** Spans that are not meant to have a handler below them. */
+export const noCaller = (side: Side): string =>
+  ['client', 'producer'].map((kind) => `${fieldOf(side, 'kind')} != ${kind}`).join(' && ')
+
 /** Selects the calling spans or, by their parents, the spans that answer them. */
-export function namingCondition({ kind, has, lacks, empty, skipsWaits }: Naming, side: Side): string {
+export const namingCondition = (naming: Naming, side: Side): string =>
+  allOf(side === 'parent' ? answerCondition(naming) : '', callerCondition(naming, side))
+
+/** Selects the calling spans, or all their children. */
+export function callerCondition({ kind, has, lacks, empty, skipsWaits }: Naming, side: Side): string {
   const onSide = (field: string): string => fieldOf(side, field)
   return allOf(
-    side === 'parent' ? `(${HANDLERS})` : '',
     `${onSide('kind')} = ${kind}`,
     has.length > 0 ? hasAny(has.map(onSide)) : '',
     ...has.filter((field) => empty.includes(field)).map((field) => `${onSide(field)} != ""`),

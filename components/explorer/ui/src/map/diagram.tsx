@@ -1,16 +1,16 @@
 import { useSignal } from '@preact/signals'
 import type { VNode } from 'preact'
 import { useLayoutEffect, useMemo, useRef } from 'preact/hooks'
-import { errorRatio } from '../api/figures'
 import { seconds } from '../format'
 import { serviceClass } from '../parts/common'
 import type { Edge, MapNode, Subgraph } from './graph'
 import { layOut, LINE_HEIGHT, NODE, type Point } from './layout'
 import type { QueueTimes } from './queues'
+import { hasFaults, isFailing } from './stats'
 import {
   edgeP95Text,
-  errorText,
   estimateMark,
+  failureText,
   focusLink,
   nodeName,
   nodeType,
@@ -20,8 +20,6 @@ import {
 
 /** Below this scale text is too small, and the diagram scrolls instead. */
 const MIN_SCALE = 0.8
-/** The error ratio from which a line is red. */
-const FAILING = 0.01
 const LETTER_WIDTH = 6
 const RADIUS = { service: 6, database: 21, queue: 0, external: 6 }
 
@@ -55,9 +53,9 @@ function EdgeLabel({ edge, x, y, queued }: Point & { edge: Edge; queued: number 
           </tspan>
         )}
         {stats.errors > 0 && (
-          <tspan class="map-errors" x={x} dy={LINE_HEIGHT}>
+          <tspan class={hasFaults(stats) ? 'map-errors' : ''} x={x} dy={LINE_HEIGHT}>
             {estimateMark(edge)}
-            {errorText(stats)} errors
+            {failureText(stats)}
           </tspan>
         )}
       </text>
@@ -71,7 +69,7 @@ function NodeBox({ node, x, y, hidden }: Point & { node: MapNode; hidden: number
   const details = handles ? `${rateText(node)} · ${p95Text(stats)}` : nodeType(node)
   return (
     <g transform={`translate(${x - NODE.width / 2} ${y - NODE.height / 2})`}>
-      <title>{`${nodeName(node)}, ${nodeType(node)}${stats.errors > 0 ? `, ${errorText(stats)} errors` : ''}`}</title>
+      <title>{`${nodeName(node)}, ${nodeType(node)}${stats.errors > 0 ? `, ${failureText(stats)}` : ''}`}</title>
       <rect class="map-box" {...NODE} rx={RADIUS[kind]} />
       {kind === 'service' && (
         <rect class={`map-dot ${serviceClass(node.name)}`} x="9" y="9" width="8" height="8" rx="2" />
@@ -137,7 +135,7 @@ export function Diagram(props: {
         </defs>
         <g aria-hidden="true">
           {edges.map(({ edge, path }) => {
-            const failing = errorRatio(edge.stats) >= FAILING
+            const failing = isFailing(edge.stats)
             return (
               <path
                 key={edge.from.id + edge.to.id}
@@ -157,7 +155,7 @@ export function Diagram(props: {
         {nodes.map(({ node, x, y }) => (
           <a
             key={node.id}
-            class={`map-node map-${node.kind} ${errorRatio(node.stats) >= FAILING ? 'map-failing' : ''}`}
+            class={`map-node map-${node.kind} ${isFailing(node.stats) ? 'map-failing' : ''}`}
             href={focusLink(node === focus ? undefined : node)}
             aria-current={node === focus ? 'true' : undefined}
             onPointerEnter={() => (pointed.value = node)}

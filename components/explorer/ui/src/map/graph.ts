@@ -1,3 +1,4 @@
+import { Addresses } from './addresses'
 import { isLocal, withoutPort } from './peers'
 import type { Side } from './reader'
 import { addStats, emptyStats, type Stats } from './stats'
@@ -43,6 +44,7 @@ const edgeKey = (from: MapNode, to: MapNode): string => `${from.id}\0${to.id}`
 export class Graph {
   readonly nodes = new Map<string, MapNode>()
   readonly edges = new Map<string, Edge>()
+  readonly addresses = new Addresses()
 
   node(kind: NodeKind, name: string, system = ''): MapNode {
     const id = nodeId(kind, name, system)
@@ -60,8 +62,10 @@ export class Graph {
     return node
   }
 
-  /** The service with the name of a peer or of its host, or else an external node. */
-  peer(name: string): MapNode {
+  /** The service that answers at a caller's peer, or that has the name of the peer or of its host, or else an external node. */
+  peer(caller: string, name: string): MapNode {
+    const answering = this.addresses.service(caller, name)
+    if (answering !== undefined) return this.node('service', answering)
     const service = this.nodes.get(`service:${name}`) ?? this.nodes.get(`service:${withoutPort(name)}`)
     return service ?? this.node('external', name)
   }

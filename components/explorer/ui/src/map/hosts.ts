@@ -5,7 +5,15 @@ import { HANDLERS } from '../semconv/conditions'
 import { URL as URL_KEYS } from '../semconv/table'
 import { allOf, anyOf, fitting, plainPattern, quote } from '../traceql'
 import { lacksAnswers, unanswered } from './answers'
-import { callIdentity, namingCondition, serviceOf, URLS, type Call, type Naming } from './calls'
+import {
+  answerCondition,
+  callIdentity,
+  namingCondition,
+  serviceOf,
+  URLS,
+  type Call,
+  type Naming,
+} from './calls'
 import { CALLER, firstValue } from './labels'
 import { fieldOf, type Reader } from './reader'
 
@@ -57,11 +65,12 @@ async function sample<Item>(
 }
 
 /** The spans that meet a condition and have no handler. A pipeline cannot be joined; then those of all traces count. */
-function unansweredQuery(query: string, condition: string): string {
+function unansweredQuery(query: string, naming: Naming, condition: string): string {
   const { spans, hints } = splitQuery(query)
   const filters = traceFilters(spans) ?? []
-  const traces = filters.length > 0 ? `${filters.join(' && ')} && { kind = client || ${HANDLERS} } | ` : ''
-  return `${traces}{ ${HANDLERS} } !< { ${condition} } ${hints}`
+  const among = naming.answering.length > 0 ? 'true' : `kind = client || ${HANDLERS}`
+  const traces = filters.length > 0 ? `${filters.join(' && ')} && { ${among} } | ` : ''
+  return `${traces}{ ${answerCondition(naming)} } !< { ${condition} } ${hints}`
 }
 
 async function sampleShares(
@@ -78,7 +87,7 @@ async function sampleShares(
   const spans = allOf(namingCondition(naming, 'span'), `status ${failed ? '=' : '!='} error`)
   const found = await sample(reader, wanted, {
     conditionOf: (call) => callIdentity(call, 'span'),
-    query: (condition) => unansweredQuery(reader.query, allOf(spans, condition)),
+    query: (condition) => unansweredQuery(reader.query, naming, allOf(spans, condition)),
     columns: URLS,
     owns: (call, { service, name }) => service === serviceOf(call) && name === call.labels['name'],
   })
@@ -91,14 +100,14 @@ async function sampleShares(
   })
 }
 
-async function setServices(reader: Reader, shares: HostShare[]): Promise<void> {
+async function setServices(reader: Reader, naming: Naming, shares: HostShare[]): Promise<void> {
   const found = await sample(reader, shares, {
     conditionOf: ({ call, host }) => {
       const pattern = quote(`(?i)\\w+://([^/]*@)?${plainPattern(host)}(:80|:443)?([/?#].*)?`)
       const urls = PARENT_URLS.map((field) => `${field} =~ ${pattern}`)
       return allOf(`${CALLER} = ${quote(serviceOf(call))}`, anyOf(urls))
     },
-    query: (condition) => reader.spans(allOf(`(${HANDLERS})`, 'parent:kind = client', condition)),
+    query: (condition) => reader.spans(allOf(answerCondition(naming), 'parent:kind = client', condition)),
     columns: [CALLER, ...PARENT_URLS],
     owns: ({ call, host }, span) =>
       span.values.get(CALLER) === serviceOf(call) && hostOf(span, PARENT_URLS) === host,
@@ -114,6 +123,6 @@ export async function sampleHosts(reader: Reader, naming: Naming, calls: Call[])
   const open = calls.filter((call) => lacksAnswers(call))
   const both = await Promise.all([true, false].map((failed) => sampleShares(reader, naming, open, failed)))
   const shares = both.flat()
-  await setServices(reader, shares)
+  await setServices(reader, naming, shares)
   return shares
 }

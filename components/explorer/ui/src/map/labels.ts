@@ -5,6 +5,8 @@ import { anyOf, quote } from '../traceql'
 
 export const SERVICE = 'resource.service.name'
 export const CALLER = `parent.${SERVICE}`
+/** The span's parent is in another service. */
+export const CROSSES: string = `${SERVICE} != ${CALLER}`
 
 /** Services that one condition names: more would exceed the URL limit of common proxies. */
 const MAX_SERVICES = 30

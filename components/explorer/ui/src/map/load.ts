@@ -2,6 +2,7 @@ import { loadCounts } from '../api/figures'
 import { loadActivity, timeOf, type Activity } from '../overview/activity'
 import { loadRequests } from '../overview/survey'
 import { lengthOf, type Range } from '../range'
+import { REQUEST_KINDS } from '../semconv/table'
 import { anyOf, fitsUrl } from '../traceql'
 import { countCalls, serviceOf } from './calls'
 import { addClients } from './clients'
@@ -59,7 +60,8 @@ async function measureMerged(reader: Reader, edges: Edge[]): Promise<void> {
   )
 }
 
-async function addServices(graph: Graph, reader: Reader, withP95: boolean): Promise<void> {
+/** Returns the services that have handlers. */
+async function addServices(graph: Graph, reader: Reader, withP95: boolean): Promise<Set<string>> {
   const [counts, requests] = await loadRequests((condition) =>
     loadCounts(reader.spans(condition), [SERVICE], reader.range, reader.signal),
   )
@@ -70,9 +72,15 @@ async function addServices(graph: Graph, reader: Reader, withP95: boolean): Prom
   }))
   if (withP95) await reader.setP95(groups, requests, [SERVICE])
   for (const group of groups) addStats(graph.node('service', serviceOf(group)).stats, group.stats)
+  return new Set(counts.filter(({ kinds }) => REQUEST_KINDS.some((kind) => kinds.has(kind))).map(serviceOf))
 }
 
-async function addCalls(graph: Graph, reader: Reader, service: string | undefined): Promise<void> {
+async function addCalls(
+  graph: Graph,
+  reader: Reader,
+  service: string | undefined,
+  unserved: string[] | undefined,
+): Promise<void> {
   const [clients, producers] = await Promise.all([
     countCalls(reader, 'client'),
     countCalls(reader, 'producer'),
@@ -81,7 +89,7 @@ async function addCalls(graph: Graph, reader: Reader, service: string | undefine
   for (const [, calls] of [...clients, ...producers])
     for (const call of calls) graph.node('service', serviceOf(call))
   await Promise.all([
-    ...clients.map((calls) => addClients(graph, reader, calls, service)),
+    addClients(graph, reader, clients, service, unserved),
     ...producers.map((calls) => addProducers(graph, reader, calls, service)),
   ])
 }
@@ -93,10 +101,10 @@ export async function loadMap(
   { service, database, whole }: Focus & { whole: boolean },
   signal: AbortSignal,
 ): Promise<ServiceMap> {
-  const { affordable, hasManySpans } = await loadExtent(query, asked, signal)
+  const { affordable, hasManySpans, hasFewSpans } = await loadExtent(query, asked, signal)
   const range = whole ? asked : affordable
   const [graph, reader] = [new Graph(), new Reader(query, range, signal)]
-  const [activity] = await Promise.all([
+  const [activity, served] = await Promise.all([
     loadActivity(reader.spans('true'), range, signal, hasManySpans),
     addServices(graph, reader, service === undefined),
     addSources(graph, reader, service),
@@ -104,9 +112,10 @@ export async function loadMap(
   await setAliases(graph, reader, activity.time, database !== undefined && !graph.find(database))
   const focus = service === undefined ? graph.find(database ?? '') : graph.node('service', service)
   const hasCalls = focus?.kind !== 'database'
+  const unserved = hasFewSpans ? undefined : [...activity.services.keys()].filter((name) => !served.has(name))
   const [duplicateQueries] = await Promise.all([
     findDuplicateQueries(graph, reader, activity.time),
-    hasCalls && addCalls(graph, reader, service),
+    hasCalls && addCalls(graph, reader, service, unserved),
   ])
   await measureMerged(reader, graph.edgesOf(focus))
   graph.setTimes((name) => lengthOf(timeOf(activity, name)))

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import { quote } from '../traceql'
+import { assignAnswers } from './answers'
 import { callCondition, namingsOf, type Call } from './calls'
 import { addCall } from './clients'
 import { newestPart } from './extent'
@@ -7,7 +8,8 @@ import { Graph, neighbourhood, summary } from './graph'
 import { layOut, NODE } from './layout'
 import { peerName, withoutPort } from './peers'
 import { ChildReader, Reader } from './reader'
-import { addStats, emptyStats } from './stats'
+import { addStats, emptyStats, isFailing } from './stats'
+import { failureText } from './text'
 
 const stats = (count: number, errors = 0) => ({ ...emptyStats(), count, errors })
 function group(service: string, count: number, errors: number, more: Record<string, string> = {}) {
@@ -84,6 +86,38 @@ test('an unanswered call leads to the peer that it names, which is also found wi
   expect(graph.node('service', 'web').unknownCalls).toBe(100)
   expect(graph.find('external:proxy')?.name).toBe('proxy:81')
   expect(graph.find('external:proxy:82')).toBeUndefined()
+})
+
+test('an address is the only service that has answered there, and a local one only for its caller', () => {
+  const graph = new Graph()
+  graph.addresses.addAnswers([call(PROXY, ['a', 1, 0])])
+  graph.addresses.add('web', 'localhost:81', 'b')
+  const peers = (...names: string[]) => names.map((name) => graph.peer('cron', name).id)
+  expect(peers('proxy:81', 'proxy:82', 'localhost:81')).toEqual([
+    'service:a',
+    'external:proxy:82',
+    'external:localhost:81',
+  ])
+  expect(graph.peer('web', 'localhost:81').id).toBe('service:b')
+  graph.addresses.add('mail', 'proxy:81', 'c')
+  expect(peers('proxy:81')).toEqual(['external:proxy:81'])
+})
+
+test('a handler whose parent is no call names its service', () => {
+  const known = call({ name: 'GET' })
+  const below = (service: string, name: string) =>
+    group(service, 1, 0, { 'parent.resource.service.name': 'web', 'parent:name': name })
+  expect(assignAnswers(known.naming, [known], [below('a', 'GET'), below('b', 'proxy')])).toEqual(['b'])
+  expect(known.answers).toHaveLength(1)
+})
+
+test.each([
+  [5, 5, '5 % 4xx', false],
+  [5, 3, '2 % errors, 3 % 4xx', true],
+  [1, 0, '1 % errors', true],
+])('%i errors of 100 with %i of 4xx read %j', (errors, rejected, text, isRed) => {
+  const figures = { ...stats(100, errors), rejected }
+  expect([failureText(figures).replace(/\s/g, ' '), isFailing(figures)]).toEqual([text, isRed])
 })
 
 test.each([

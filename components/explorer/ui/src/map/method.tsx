@@ -35,8 +35,7 @@ export function Method({ map, service }: { map: ServiceMap; service?: MapNode })
         </p>
       ))}
       <p class="muted small">
-        Connections show rate, p95 duration and errors of all client, producer and consumer spans in the
-        matching traces.
+        Connections show rate, p95 duration and errors of all calls and messages in the matching traces.
         {edges.some((edge) => edge.estimated) &&
           ' ≈ marks calls that share their address or span name with calls to other targets, or whose host comes from a sample of URLs: their rate and errors are estimates, and their p95 is shared.'}
         {edges.some(({ stats }) => stats.isBound) && ' ≤ marks the highest p95 of several kinds of calls.'}

@@ -11,7 +11,8 @@ import { allOf, anyOf, fitting } from '../traceql'
 import { byImportance, type Edge, type MapNode } from './graph'
 import type { QueueTimes } from './queues'
 import { fieldOf } from './reader'
-import { edgeP95Text, errorText, estimateMark, focusLink, nodeName, nodeType, rateText } from './text'
+import { hasFaults } from './stats'
+import { edgeP95Text, errorText, estimateMark, focusLink, nodeName, nodeType, rateText, rejectedText } from './text'
 
 interface Row {
   edge: Edge
@@ -126,9 +127,10 @@ export function EdgeTable(props: {
                   {estimateMark(edge)}
                   {rateText(edge)}
                 </td>
-                <td class={`number ${edge.stats.errors > 0 ? 'error-text' : 'muted'}`}>
+                <td class={`number ${hasFaults(edge.stats) ? 'error-text' : 'muted'}`}>
                   {estimateMark(edge)}
                   {errorText(edge.stats)}
+{edge.stats.rejected > 0 && <span class="muted"> ({rejectedText(edge.stats)})</span>}
                 </td>
                 <td class="number">{edgeP95Text(edge)}</td>
                 {hasQueue && <td class="number">{queued > 0 && seconds(queued)}</td>}

@@ -4,7 +4,7 @@ import { link, route } from '../route'
 import { serviceName } from '../service/link'
 import type { Edge, MapNode } from './graph'
 import { isLocal } from './peers'
-import type { Stats } from './stats'
+import { hasFaults, type Stats } from './stats'
 
 /** A local database is known by its own name, unless that is a number, as in Redis. */
 export function nodeName({ name, aliases = [] }: MapNode): string {
@@ -24,6 +24,17 @@ export const nodeType = ({ kind, system, name }: MapNode): string =>
 export const rateText = (of: Edge | MapNode): string => `${number(of.stats.count / of.seconds)}/s`
 
 export const errorText = (stats: Stats): string => percent(errorRatio(stats))
+
+/** `3 % errors`, `2 % 4xx`, or both. */
+export const failureText = (stats: Stats): string =>
+  [
+    hasFaults(stats) && `${percent((stats.errors - stats.rejected) / stats.count)} errors`,
+    stats.rejected > 0 && rejectedText(stats),
+  ]
+    .filter(Boolean)
+    .join(', ')
+
+export const rejectedText = ({ rejected, count }: Stats): string => `${percent(rejected / count)} 4xx`
 
 export const p95Text = ({ p95, isBound }: Stats): string => `${isBound ? '≤ ' : ''}${seconds(p95)}`
 
