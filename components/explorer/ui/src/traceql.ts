@@ -40,13 +40,14 @@ export const anyOf = (conditions: string[]): string =>
 /** Common proxies refuse a URL of more than 8 KiB, and the rest of a query needs room too. */
 const URL_BYTES = 5500
 
+const bytesOf = (conditions: string[]): number => String(new URLSearchParams({ q: anyOf(conditions) })).length
+
 /** Whether one query can have all these conditions. */
-export const fitsUrl = (conditions: string[], bytes: number = URL_BYTES): boolean =>
-  String(new URLSearchParams({ q: anyOf(conditions) })).length <= bytes
+export const fitsUrl = (conditions: string[]): boolean => bytesOf(conditions) <= URL_BYTES
 
 /** The items whose conditions one query has room for. Earlier ones are preferred. */
-export function fitting<T>(items: T[], conditionOf: (item: T) => string, bytes?: number): T[] {
+export function fitting<T>(items: T[], conditionOf: (item: T) => string, bytes: number = URL_BYTES): T[] {
   const taken: T[] = []
-  for (const item of items) if (fitsUrl([...taken, item].map(conditionOf), bytes)) taken.push(item)
+  for (const item of items) if (bytesOf([...taken, item].map(conditionOf)) <= bytes) taken.push(item)
   return taken
 }
