@@ -141,7 +141,7 @@ const pair = (parent: object, child: object): TraceData => {
   const base = { traceId: ODD.tiny, service: 's', name: 'n', start: NOW, ms: 10 }
   const spans = [
     { ...base, spanId: '1'.repeat(16), ...parent },
-    { ...base, spanId: '2'.repeat(16), parentSpanId: '1'.repeat(16), ...child },
+    { ...base, spanId: '2'.repeat(16), parentSpanId: '1'.repeat(16), service: 't', ...child },
   ]
   return buildTrace('x', readJson(otlpRequest(spans) as TraceAnswer)).trace
 }
@@ -161,6 +161,8 @@ test.each([
   ['serves a call that has timed out', { kind: 3, error: '' }, { kind: 2, start: NOW + 5000 }, false],
   ['is asynchronous', { kind: 4 }, { kind: 5, start: NOW + 5000 }, false],
   ['polls for a message', { kind: 4 }, { kind: 5, start: NOW - 5000 }, false],
+  ['is in the same process', { kind: 3 }, { service: 's', kind: 2, start: NOW + 5000 }, false],
+  ['is in another replica', {}, { service: 's', resource: { 'host.name': 'b' }, start: NOW - 5000 }, true],
   ['has a coarser clock', {}, { start: NOW - 0.5 }, false],
 ])('clock skew of a child that %s', (_, parent, child, skewed) => {
   const { from, to, worst } = skewSummary(pair(parent, child))

@@ -3,7 +3,7 @@ import type { VNode } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
 import { count, duration } from '../format'
 import { serviceClass } from '../parts/common'
-import { Elided } from '../parts/elided'
+import { Elided, splitPackage } from '../parts/elided'
 import { Icon } from '../parts/icon'
 import { linearTicks } from '../parts/ticks'
 import { absence } from '../tenants'
@@ -38,7 +38,7 @@ function targetOf(targets: Map<number, string>, trace: TraceData, row: number): 
   const whole = targets.get(first) ?? ''
   let shared = whole
   for (let i = isRun(row) ? Math.min(trace.run[first] ?? 0, RUN_TARGETS) - 1 : 0; i > 0; i--)
-    while (shared && !targets.get(first + i)?.startsWith(shared)) shared = shared.replace(/[^/]*\/?$/, '')
+    while (shared && !targets.get(first + i)?.startsWith(shared)) shared = shared.replace(/[^/ ]*[/ ]?$/, '')
   return shared && shared !== whole ? `${shared}…` : shared
 }
 
@@ -56,6 +56,7 @@ function Name({ trace, row, state }: { trace: TraceData; row: number; state: Tra
   const depth = state.levels.value[index] ?? 0
   const service = trace.services[trace.service[index] ?? 0] ?? ''
   const name = trace.strings[trace.name[index] ?? 0] ?? ''
+  const [rpcPackage, ownName] = splitPackage(name)
   const note = trace.notes?.[index]
   const folded = isRun(row) || state.folds.value.folded.has(index)
   const openRun = !isRun(row) && (trace.run[index] ?? 0) > 0 && state.folds.value.openRuns.has(index)
@@ -101,7 +102,8 @@ function Name({ trace, row, state }: { trace: TraceData; row: number; state: Tra
       {isRun(row) && <b class="times">×{trace.run[index]}</b>}
       {note?.kind === 'group' && <b class="times">×{note.count.toLocaleString('en')}</b>}
       <span class="label" title={`${service}: ${name}${target ? ` → ${target}` : ''}`}>
-        <Elided text={note?.kind === 'missing' ? `${absence()} parent` : name || 'unnamed'} />{' '}
+        {rpcPackage && <span class="package">{rpcPackage}</span>}
+        <Elided text={note?.kind === 'missing' ? `${absence()} parent` : ownName || 'unnamed'} />{' '}
         {target && <span class="target">→ {target} </span>}
         <span class="muted">{target ? `from ${service}` : service}</span>
       </span>

@@ -1,15 +1,26 @@
 import { FLAG, has, type TraceData } from './model'
 import { KINDS } from './otlp'
-import type { FlatSpan } from './span'
+import type { FlatSpan, Resource } from './span'
 
 /** Some SDKs take timestamps in whole milliseconds. */
 const TOLERANCE = 1e6
 
-/**
- * Whether the times of a span are implausible for a child of its parent: it starts first, or serves a call that has
- * already ended. A consumer may well start polling before the message is sent.
- */
-export function isSkewed(span: FlatSpan, parent: FlatSpan): boolean {
+const identities = new WeakMap<Resource, string>()
+
+/** Each batch of a process has its own copy of the resource, with the attributes in any order. */
+function identityOf(resource: Resource): string {
+  const attributes = (): string[] => resource.read().map((attribute) => JSON.stringify(attribute))
+  const identity = identities.get(resource) ?? [resource.service, ...attributes().sort()].join()
+  identities.set(resource, identity)
+  return identity
+}
+
+/** Whether the clocks of a span and its parent disagree. The spans of one resource have one clock. */
+export const isSkewed = (span: FlatSpan, parent: FlatSpan): boolean =>
+  isImplausible(span, parent) && identityOf(span.resource) !== identityOf(parent.resource)
+
+/** A child starts before its parent, or serves a call that has already ended. A consumer may well start polling before the message is sent. */
+function isImplausible(span: FlatSpan, parent: FlatSpan): boolean {
   if (span.start === 0n || parent.start === 0n) return false
   if (Number(parent.start - span.start) > TOLERANCE) return KINDS[span.kind] !== 'consumer'
   const call = KINDS[parent.kind] === 'client' && KINDS[span.kind] === 'server'

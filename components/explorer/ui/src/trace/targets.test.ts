@@ -10,6 +10,8 @@ test.each<[name: string, kind: number, attributes: Record<string, string>, targe
   ['GET', 3, { 'db.system': 'redis', 'net.peer.name': '127.0.0.1' }, 'redis 127.0.0.1'],
   ['GET', 3, { 'db.system.name': 'redis', 'server.address': 'redis-0' }, 'redis-0'],
   ['SELECT shop', 3, { 'db.system': 'mysql', 'db.name': 'shop' }, 'mysql'],
+  ['sql.conn.query', 3, { 'db.system': 'mysql', 'db.statement': '\n SELECT a\n FROM b' }, 'SELECT a FROM b'],
+  ['select b', 3, { 'db.system': 'mysql', 'db.statement': 'SELECT a FROM b' }, 'mysql'],
   ['ask', 3, { 'server.service.name': 'bank', 'server.address': '10.0.0.1' }, 'bank'],
   ['send', 4, { 'messaging.destination.name': 'orders', 'server.address': 'kafka' }, 'orders'],
   ['POST pay.example/charge', 3, { 'server.address': 'pay.example' }, undefined],

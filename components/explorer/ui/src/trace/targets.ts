@@ -3,6 +3,7 @@ import { codeOf } from '../semconv/codes'
 import {
   CALLEE,
   DATABASE_NAME,
+  DATABASE_STATEMENT,
   DATABASE_SYSTEM,
   HOST,
   MESSAGING_DESTINATION,
@@ -24,6 +25,12 @@ const includes = (text: string, part: string): boolean => text.toLowerCase().inc
 function targetOf(span: FlatSpan): string {
   const first = (keys: string[]): string =>
     keys.reduce((found, key) => found || valueText(span.attribute(key)), '')
+  // Some drivers give all their spans one name, such as `sql.conn.query`.
+  const statement = first(DATABASE_STATEMENT)
+    .slice(0, 4 * MAX_CHARACTERS)
+    .replace(/\s+/g, ' ')
+    .trim()
+  if (!includes(span.name, /\w+/.exec(statement)?.[0] ?? '')) return statement
   // Without credentials and the query, which may have secrets.
   const [, host, path = ''] = /^\w+:\/\/(?:[^/?#]*@)?([^/?#]+)([^?#]*)/.exec(first(URL)) ?? []
   const peer = host ?? first(PEERS)
