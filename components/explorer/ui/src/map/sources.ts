@@ -8,7 +8,7 @@ import {
   MESSAGING_SYSTEM,
   RECEIVE_OPERATIONS,
 } from '../semconv/table'
-import { NO_CONNECTION_WAIT } from '../semconv/waits'
+import { SENDS_STATEMENT } from '../semconv/waits'
 import { allOf } from '../traceql'
 import type { Graph } from './graph'
 import { amongServices, groupCondition, isName, isSet, SERVICE, unnamed } from './labels'
@@ -63,10 +63,7 @@ async function addSource(graph: Graph, reader: Reader, source: Source, ofService
   for (const [i, name] of source.names.entries()) {
     const condition = allOf(source.condition, ...lacking)
     // A failed wait stands for a call that never arrived. A database that is down has no others.
-    const calls = allOf(
-      condition,
-      source.kind === 'database' ? `(${NO_CONNECTION_WAIT} || status = error)` : '',
-    )
+    const calls = allOf(condition, source.kind === 'database' ? `(${SENDS_STATEMENT} || status = error)` : '')
     const by = [SERVICE, ...source.systems, ...withPort(name)]
     const groups = await reader.count(allOf(ofService, calls), by)
     const named = groups.filter(({ labels }) => isName(labels[name]) || i === source.names.length - 1)

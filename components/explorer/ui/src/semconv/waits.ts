@@ -1,6 +1,6 @@
-// Spans that wait for a connection, and spans that have waited in a queue.
+// Spans that wait for a connection or do a driver's bookkeeping, and spans that have waited in a queue.
 import { plainPattern, quote } from '../traceql'
-import { CONNECT_NAMES, POOL_WAIT_PATTERNS } from './table'
+import { BOOKKEEPING_NAMES, CONNECT_NAMES, POOL_WAIT_PATTERNS } from './table'
 
 const patternOf = (names: string[]): string =>
   names.map((name) => plainPattern(name).replace('\\*', '.*')).join('|')
@@ -12,7 +12,10 @@ const WAITS = patternOf([...CONNECT_NAMES, ...POOL_WAIT_PATTERNS])
 
 /** Whether a span of this name opens a connection, or waits for one of a pool. */
 export const isConnectionWait = (name: string): boolean => new RegExp(`^(?:${WAITS})$`).test(name)
-export const NO_CONNECTION_WAIT: string = `name !~ ${quote(WAITS)}`
+export const isBookkeeping = (name: string): boolean => BOOKKEEPING_NAMES.includes(name)
+
+/** The spans of a database's client that are neither. */
+export const SENDS_STATEMENT: string = `name !~ ${quote(`${WAITS}|${patternOf(BOOKKEEPING_NAMES)}`)}`
 
 /** The literal of a pattern for such spans outside of databases. There, `connect` or `Broker.getConnection` can be a real call. */
 export const NETWORK_WAITS: string = quote(

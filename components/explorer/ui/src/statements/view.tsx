@@ -10,14 +10,25 @@ import { Failure } from '../parts/common'
 import { useLoad } from '../parts/load'
 import { inMatchingTraces, spansQuery } from '../query'
 import { link } from '../route'
-import { isConnectionWait } from '../semconv/waits'
+import { isBookkeeping, isConnectionWait } from '../semconv/waits'
 import { anyOf } from '../traceql'
 import { loadEndpoints } from './endpoints'
 import { loadStatements, probeRange } from './load'
 
 const ENDPOINTS = 3
 
-const isWait = ({ labels }: Row): boolean => isConnectionWait(labels['name'] ?? '')
+/** The spans that are no statements. */
+const OTHERS = [
+  {
+    title: 'Connection waits',
+    what: 'Waiting for a pool, or opening a connection',
+    hasName: isConnectionWait,
+  },
+  { title: 'Bookkeeping', what: 'Work of the driver, such as reading rows', hasName: isBookkeeping },
+]
+
+const otherOf = ({ labels }: Row): (typeof OTHERS)[number] | undefined =>
+  OTHERS.find(({ hasName }) => hasName(labels['name'] ?? ''))
 
 /** The statements that a database gets, the costliest first. */
 export function Statements({ map, database }: { map: ServiceMap; database: MapNode }): VNode {
@@ -63,27 +74,28 @@ export function Statements({ map, database }: { map: ServiceMap; database: MapNo
         heading="Statement and endpoints"
         cutNote="Statements without percentiles count only their most frequent texts: narrow the filter or the time range."
         loaded={loaded}
-        rows={rows.filter((row) => !isWait(row))}
+        rows={rows.filter((row) => !otherOf(row))}
         fields={[
           ['statement', ({ name }) => name],
           ['endpoints', (row) => endpointsOf(row, Infinity)],
         ]}
         cell={cell}
       />
-      {rows.some(isWait) && (
+      {OTHERS.filter((other) => rows.some((row) => otherOf(row) === other)).map((other) => (
         <GroupTable
-          title="Connection waits"
-          note="Waiting for a pool, or opening a connection. They count as calls only if they fail"
+          key={other.title}
+          title={other.title}
+          note={`${other.what}. They count as calls only if they fail`}
           heading="Span and endpoints"
           loaded={loaded}
-          rows={rows.filter(isWait)}
+          rows={rows.filter((row) => otherOf(row) === other)}
           fields={[
             ['span', ({ name }) => name],
             ['endpoints', (row) => endpointsOf(row, Infinity)],
           ]}
           cell={cell}
         />
-      )}
+      ))}
       {endpoints.error !== undefined && !endpoints.loading && (
         <Failure error={endpoints.error} retry={endpoints.retry} />
       )}
