@@ -23,6 +23,8 @@ export interface FoundTrace {
   startMs: number
   duration: number
   spans: FoundSpan[]
+  /** It was found so soon after its end that spans may be missing. */
+  isArriving?: boolean
   /** By column, where the matched spans lack one. */
   rootValues?: Map<string, string>
   matched: number
@@ -62,6 +64,8 @@ interface AnswerSpan {
 /** Asked for with every search, because the rows show it. */
 const ALWAYS = ['name', 'status', 'resource.service.name']
 const SPANS = 10
+/** SDKs export every 5 s by default, and a collector may batch their spans again. */
+export const EXPORT_SECONDS = 10
 
 function readSpan(span: AnswerSpan): FoundSpan {
   const values = new Map((span.attributes ?? []).map((a) => [a.key ?? '', valueText(a.value)]))
@@ -108,11 +112,14 @@ export async function search(
     const sets = trace.spanSets ?? []
     const rootMissing = !trace.rootTraceName && (trace.rootServiceName ?? '').startsWith('<root span')
     const spans = sets.flatMap((set) => set.spans ?? []).map(readSpan)
+    const startMs = Number(trace.startTimeUnixNano ?? 0) / 1e6
+    const age = Date.now() - startMs - (trace.durationMs ?? 0)
     return {
       id: trace.traceID.padStart(32, '0'),
       rootName: trace.rootTraceName ?? '',
       rootService: rootMissing ? '' : (trace.rootServiceName ?? ''),
-      startMs: Number(trace.startTimeUnixNano ?? 0) / 1e6,
+      startMs,
+      isArriving: Math.abs(age) < EXPORT_SECONDS * 1000,
       // The server cuts it to whole milliseconds, but no trace is shorter than its spans.
       duration: spans.reduce((most, span) => Math.max(most, span.duration), (trace.durationMs ?? 0) * 1e6),
       spans,

@@ -2,6 +2,7 @@ import type { VNode } from 'preact'
 import { byClause, instantQuery } from '../api/metrics'
 import { search } from '../api/search'
 import { ago, timestamp } from '../format'
+import { Arriving } from '../parts/arriving'
 import { Failure, serviceClass } from '../parts/common'
 import { Icon } from '../parts/icon'
 import { useLoad } from '../parts/load'
@@ -38,7 +39,10 @@ export function Errors({ survey }: { survey: Survey }): VNode {
     instantQuery(metricsQuery(failed, '', `count_over_time()${byClause(OPERATION)}`), range, signal),
   )
   const { q, from, to } = scope.value.links
-  const top = rankFailing(operations.data ?? [], traces.data ?? []).slice(0, OPERATIONS)
+  // A fragment may lack the span in which its failure begins.
+  const complete = traces.data?.filter(({ isArriving }) => !isArriving) ?? []
+  const sample = complete.length >= TRACES ? complete : (traces.data ?? [])
+  const top = rankFailing(operations.data ?? [], sample).slice(0, OPERATIONS)
   const error = traces.error ?? operations.error
   return (
     <section class="card">
@@ -62,7 +66,7 @@ export function Errors({ survey }: { survey: Survey }): VNode {
         </p>
       )}
       <ul class="list" aria-label="Newest failed traces">
-        {traces.data?.slice(0, TRACES).map((trace) => {
+        {sample.slice(0, TRACES).map((trace) => {
           const main = mainSpan(trace)
           return (
             <li key={trace.id} class={serviceClass(main?.service ?? '')}>
@@ -73,7 +77,8 @@ export function Errors({ survey }: { survey: Survey }): VNode {
                 <span class="muted">
                   {serviceName(main?.service ?? '')}
                   {trace.rootName && trace.rootName !== main?.name && ` in ${trace.rootName}`}
-                </span>
+                </span>{' '}
+                <Arriving trace={trace} />
               </span>
               <time class="muted" title={timestamp(trace.startMs)}>
                 {ago(trace.startMs)}

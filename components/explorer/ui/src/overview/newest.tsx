@@ -1,9 +1,11 @@
 import type { VNode } from 'preact'
-import { search } from '../api/search'
+import { EXPORT_SECONDS, search } from '../api/search'
 import { ago, count, duration, timestamp } from '../format'
+import { Arriving } from '../parts/arriving'
 import { Failure, serviceClass } from '../parts/common'
 import { Icon } from '../parts/icon'
 import { useLoad } from '../parts/load'
+import { lengthOf, type Range } from '../range'
 import { link } from '../route'
 import { traceLink } from '../search/links'
 import { scope } from './scope'
@@ -11,10 +13,21 @@ import type { Survey } from './survey'
 
 const TRACES = 8
 
+/** Spans a second from which the newest traces would all be fragments. */
+const BUSY = 10
+
+/** With steady traffic, the range without the seconds whose spans are still arriving. */
+function settled({ range, activity, storedSpans }: Survey): Range {
+  const seconds = lengthOf(activity.time)
+  const end = Math.min(range.end, Math.floor(Date.now() / 1000) - EXPORT_SECONDS)
+  const isSteady = storedSpans >= BUSY * seconds && end - activity.time.start > 6 * EXPORT_SECONDS
+  return isSteady ? { start: range.start, end } : range
+}
+
 /** The newest traces that match the filter, whatever the kind of their spans. */
 export function Newest({ survey }: { survey: Survey }): VNode {
-  const { range, key, spans } = survey
-  const loaded = useLoad(key, (signal) => search(spans, range, { limit: TRACES }, signal))
+  const { key, spans } = survey
+  const loaded = useLoad(key, (signal) => search(spans, settled(survey), { limit: TRACES }, signal))
   return (
     <section class="card">
       <header class="card-head">
@@ -36,7 +49,8 @@ export function Newest({ survey }: { survey: Survey }): VNode {
                   {service && `${service}, `}
                   {count(trace.spanCount, 'span')},{' '}
                   {trace.duration < 1e6 ? 'under 1 ms' : duration(trace.duration)}
-                </span>
+                </span>{' '}
+                <Arriving trace={trace} />
               </span>
               <time class="muted" title={timestamp(trace.startMs)}>
                 {ago(trace.startMs)}

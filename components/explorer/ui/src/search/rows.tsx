@@ -2,6 +2,7 @@ import { useSignal, type Signal } from '@preact/signals'
 import type { ComponentChildren, VNode } from 'preact'
 import type { FoundTrace, Order } from '../api/search'
 import { clock, count, duration, timestamp } from '../format'
+import { Arriving } from '../parts/arriving'
 import { IconButton, serviceClass } from '../parts/common'
 import { Wrapped } from '../parts/elided'
 import { Icon } from '../parts/icon'
@@ -154,7 +155,10 @@ export function Rows(props: {
               <a class="root" href={traceLink(trace)}>
                 <Wrapped text={traceName(trace)} />
               </a>{' '}
-              <span class="muted">{trace.rootService || (trace.rootName ? '' : `root ${absence()}`)}</span>
+              <span class="muted">
+                {trace.rootService || (trace.rootName || trace.isArriving ? '' : `root ${absence()}`)}
+              </span>{' '}
+              <Arriving trace={trace} />
             </td>
             <td class="length">
               <span
