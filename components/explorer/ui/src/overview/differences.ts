@@ -1,4 +1,5 @@
 import type { Value } from '../api/metrics'
+import { SERVICE } from './groups'
 
 export interface Difference {
   /** As in a query: `span.http.route`, `name`. */
@@ -66,17 +67,19 @@ export function differences(series: Value[], stored?: number): Differences {
     count === undefined ? null : total ? count / total : 0
   // What a single span has may be chance, whatever its weight.
   const least = Math.max(stored ? (1.5 * selected) / stored : 2, selected * NOTABLE)
-  const list = [...counts.values()]
-    .map(({ attribute, value, literal, selection, baseline }) => ({
-      attribute,
-      value,
-      literal,
-      selected: share(selection, totals.get(`selection_total ${attribute}`)),
-      others: share(baseline, totals.get(`baseline_total ${attribute}`)),
-      count: selection ?? 0,
-      baseline: baseline ?? 0,
-      same: [] as Difference[],
-    }))
+  const values = [...counts.values()].map(({ attribute, value, literal, selection, baseline }) => ({
+    attribute,
+    value,
+    literal,
+    selected: share(selection, totals.get(`selection_total ${attribute}`)),
+    others: share(baseline, totals.get(`baseline_total ${attribute}`)),
+    count: selection ?? 0,
+    baseline: baseline ?? 0,
+    same: [] as Difference[],
+  }))
+  const services = values.filter(({ attribute }) => attribute === SERVICE)
+  const list = values
+    .map((item) => asItsService(item, services))
     .filter(({ count, value }) => value !== 'nil' && count >= least)
     .filter((item) => difference(item) >= NOTABLE)
     .sort((a, b) => Number(isMore(b)) - Number(isMore(a)) || weight(b) - weight(a) || b.count - a.count)
@@ -95,11 +98,25 @@ export function differences(series: Value[], stored?: number): Differences {
   return { selected, others, list: told.map(withBestName) }
 }
 
-/** Of values that say the same, a route or a name says it best. */
+/**
+ * A value of the resource that is on all spans of one service and no others, as its only instance is, tells no more than that
+ * service. Its own shares would leave out the services that lack the attribute.
+ */
+function asItsService(item: Difference, services: Difference[]): Difference {
+  const service =
+    item.attribute.startsWith('resource.') &&
+    item.attribute !== SERVICE &&
+    services.find(({ count, baseline }) => isNear(count, item.count) && isNear(baseline, item.baseline))
+  return service ? { ...item, selected: service.selected, others: service.others } : item
+}
+
+/** Of values that say the same, a route, a name or a service says it best. */
 function withBestName(row: Difference): Difference {
   const all = [row, ...row.same]
   const best =
-    ['span.http.route', 'name'].flatMap((key) => all.filter(({ attribute }) => attribute === key))[0] ?? row
+    ['span.http.route', 'name', SERVICE].flatMap((key) =>
+      all.filter(({ attribute }) => attribute === key),
+    )[0] ?? row
   return { ...best, same: all.filter((item) => item !== best) }
 }
 

@@ -91,12 +91,13 @@ const value = (side: string, attribute: string, text: string, count: number): Va
   value: count,
 })
 
+const attribute = (name: string, totals: number[], values: Record<string, number[]>): Value[] =>
+  ['selection', 'baseline'].flatMap((side, i) => [
+    value(`${side}_total`, name, 'nil', totals[i]!),
+    ...Object.entries(values).map(([text, counts]) => value(side, name, text, counts[i]!)),
+  ])
+
 test('values that say the same are one row, and frequent ones come before rare ones', () => {
-  const attribute = (name: string, totals: number[], values: Record<string, number[]>): Value[] =>
-    ['selection', 'baseline'].flatMap((side, i) => [
-      value(`${side}_total`, name, 'nil', totals[i]!),
-      ...Object.entries(values).map(([text, counts]) => value(side, name, text, counts[i]!)),
-    ])
   const { list } = differences([
     ...attribute('span.cached', [300, 20_000], { yes: [20, 19_000] }),
     ...attribute('version', [300, 20_000], { old: [200, 19_600], new: [100, 400] }),
@@ -115,6 +116,16 @@ test('values that say the same are one row, and frequent ones come before rare o
     ),
   ).toEqual(['name rootName span.method span.route', 'version', 'span.tier', 'span.cached'])
   expect(list[0]?.attribute).toBe('name')
+})
+
+test('the only instance of a service tells no more than that service', () => {
+  const rows = (web: number[]) =>
+    differences([
+      ...attribute('resource.service.name', [400, 4000], { web }),
+      ...attribute('resource.service.instance.id', [105, 2000], { 'web-1': web }),
+    ]).list.map((row) => [row, ...row.same].map(({ value }) => value))
+  expect(rows([100, 1000])).toEqual([])
+  expect(rows([100, 200])).toEqual([['web', 'web-1']])
 })
 
 test('differences are shares of the spans that have the attribute', () => {
