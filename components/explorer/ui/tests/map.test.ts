@@ -204,6 +204,18 @@ test('an address that a service has answered before the range is that service', 
   await roughTexts(rows(page)).toEqual(['web etcd 0.01/s 100 % 10 ms all failed'])
 })
 
+test('the map fits a narrow window, and zooms', async () => {
+  const page = await open('map', SMALL)
+  await page.setViewportSize({ width: 420, height: 740 })
+  const overflow = () => page.locator('.map').evaluate((frame) => frame.scrollWidth - frame.clientWidth)
+  await expect.poll(overflow).toBe(0)
+  await page.getByRole('button', { name: 'Zoom in' }).click()
+  await expect.poll(overflow).toBeGreaterThan(100)
+  await expect.poll(() => page.locator('.map').evaluate((frame) => frame.scrollLeft)).toBeGreaterThan(50)
+  await page.getByRole('button', { name: 'Fit' }).click()
+  await expect.poll(overflow).toBe(0)
+})
+
 test('a filter leaves the whole traces that match it', async () => {
   const page = await open('map', SMALL, { q: '{ span.tier = "gold" }' })
   await texts(rows(page)).toHaveLength(4)

@@ -17,9 +17,9 @@ import {
   p95Text,
   rateText,
 } from './text'
+import { useZoom } from './zoom'
 
-/** Below this scale text is too small, and the diagram scrolls instead. */
-const MIN_SCALE = 0.8
+const ZOOM_STEP = 1.5
 const LETTER_WIDTH = 6
 const RADIUS = { service: 6, database: 21, queue: 0, external: 6 }
 
@@ -101,76 +101,105 @@ export function Diagram(props: {
   const { width, height, nodes, edges } = useMemo(() => layOut(shown), [shown])
   const pointed = useSignal<MapNode | null>(null)
   const frame = useRef<HTMLDivElement>(null)
+  const zoom = useZoom(frame, width)
   useLayoutEffect(() => {
     pointed.value = null
-    const element = frame.current
-    const x = nodes.find(({ node }) => node === focus)?.x
-    if (element) element.scrollLeft = x ? (x / width) * element.scrollWidth - element.clientWidth / 2 : 0
+    zoom.fit()
   }, [focus?.id])
   const undrawn = all.filter((edge) => !shown.edges.includes(edge))
   const busiest = Math.max(...shown.edges.map(({ stats }) => stats.count))
   const faded = ({ from, to }: Edge): string =>
     pointed.value && pointed.value !== from && pointed.value !== to ? 'map-faded' : ''
   return (
-    <div ref={frame} class="scroll map" tabIndex={0} role="region" aria-label="Service map">
-      <svg
-        viewBox={`0 0 ${width} ${height}`}
-        style={{ maxWidth: `${width}px`, minWidth: `${width * MIN_SCALE}px` }}
+    <>
+      <div class="map-zoom" role="group" aria-label="Zoom">
+        <button type="button" aria-label="Zoom in" onClick={() => zoom.by(ZOOM_STEP)}>
+          +
+        </button>
+        <button
+          type="button"
+          aria-label="Zoom out"
+          disabled={!zoom.scale}
+          onClick={() => zoom.by(1 / ZOOM_STEP)}
+        >
+          −
+        </button>
+        <button type="button" disabled={!zoom.scale} onClick={zoom.fit}>
+          Fit
+        </button>
+      </div>
+      <div
+        ref={frame}
+        class={`scroll map ${zoom.scale ? 'map-zoomed' : ''}`}
+        tabIndex={0}
+        role="region"
+        aria-label="Service map"
+        onWheel={zoom.onWheel}
+        onPointerDown={zoom.onPointerDown}
+        onDragStart={(event) => event.preventDefault()}
       >
-        <defs>
-          {['arrow', 'arrow-failing'].map((id) => (
-            <marker
-              key={id}
-              id={id}
-              markerUnits="userSpaceOnUse"
-              markerWidth="8"
-              markerHeight="8"
-              refX="7"
-              refY="4"
-              orient="auto"
+        <svg
+          viewBox={`0 0 ${width} ${height}`}
+          style={{
+            width: zoom.scale
+              ? `${width * zoom.scale}px`
+              : `min(100%, ${width}px, var(--map-height) * ${width / height})`,
+          }}
+        >
+          <defs>
+            {['arrow', 'arrow-failing'].map((id) => (
+              <marker
+                key={id}
+                id={id}
+                markerUnits="userSpaceOnUse"
+                markerWidth="8"
+                markerHeight="8"
+                refX="7"
+                refY="4"
+                orient="auto"
+              >
+                <path d="M0 0L8 4L0 8z" />
+              </marker>
+            ))}
+          </defs>
+          <g aria-hidden="true">
+            {edges.map(({ edge, path }) => {
+              const failing = isFailing(edge.stats)
+              return (
+                <path
+                  key={edge.from.id + edge.to.id}
+                  class={`map-edge ${failing ? 'map-failing' : ''} ${faded(edge)}`}
+                  d={path}
+                  stroke-width={1 + 1.5 * Math.sqrt(edge.stats.count / busiest)}
+                  marker-end={failing ? 'url(#arrow-failing)' : 'url(#arrow)'}
+                />
+              )
+            })}
+            {edges.map(({ edge, x, y }) => (
+              <g key={edge.from.id + edge.to.id} class={faded(edge)}>
+                <EdgeLabel edge={edge} queued={props.queued.get(edge)} x={x} y={y} />
+              </g>
+            ))}
+          </g>
+          {nodes.map(({ node, x, y }) => (
+            <a
+              key={node.id}
+              class={`map-node map-${node.kind} ${isFailing(node.stats) ? 'map-failing' : ''}`}
+              href={focusLink(node === focus ? undefined : node)}
+              aria-current={node === focus ? 'true' : undefined}
+              onPointerEnter={() => (pointed.value = node)}
+              onPointerLeave={() => (pointed.value = null)}
             >
-              <path d="M0 0L8 4L0 8z" />
-            </marker>
-          ))}
-        </defs>
-        <g aria-hidden="true">
-          {edges.map(({ edge, path }) => {
-            const failing = isFailing(edge.stats)
-            return (
-              <path
-                key={edge.from.id + edge.to.id}
-                class={`map-edge ${failing ? 'map-failing' : ''} ${faded(edge)}`}
-                d={path}
-                stroke-width={1 + 1.5 * Math.sqrt(edge.stats.count / busiest)}
-                marker-end={failing ? 'url(#arrow-failing)' : 'url(#arrow)'}
+              <NodeBox
+                node={node}
+                x={x}
+                y={y}
+                hidden={undrawn.filter(({ from, to }) => from === node || to === node).length}
               />
-            )
-          })}
-          {edges.map(({ edge, x, y }) => (
-            <g key={edge.from.id + edge.to.id} class={faded(edge)}>
-              <EdgeLabel edge={edge} queued={props.queued.get(edge)} x={x} y={y} />
-            </g>
+            </a>
           ))}
-        </g>
-        {nodes.map(({ node, x, y }) => (
-          <a
-            key={node.id}
-            class={`map-node map-${node.kind} ${isFailing(node.stats) ? 'map-failing' : ''}`}
-            href={focusLink(node === focus ? undefined : node)}
-            aria-current={node === focus ? 'true' : undefined}
-            onPointerEnter={() => (pointed.value = node)}
-            onPointerLeave={() => (pointed.value = null)}
-          >
-            <NodeBox
-              node={node}
-              x={x}
-              y={y}
-
-              hidden={undrawn.filter(({ from, to }) => from === node || to === node).length}
-            />
-          </a>
-        ))}
-      </svg>
-    </div>
+        </svg>
+      </div>
+    </>
   )
 }

@@ -9,6 +9,7 @@ export interface Point {
 export const NODE = { width: 160, height: 42 }
 export const LINE_HEIGHT = 13
 const LABEL_WIDTH = 112
+const LOOP = 16
 
 export interface Layout {
   width: number
@@ -32,23 +33,35 @@ export function layOut({ nodes: unordered, edges }: Subgraph): Layout {
   // The layout depends on the order, which must not depend on which response came first.
   const nodes = unordered.toSorted((a, b) => a.id.localeCompare(b.id))
   const graph = new Graph()
-  graph.setGraph({ rankdir: 'LR', nodesep: 10, edgesep: 8, ranksep: 52, marginx: 8, marginy: 12 })
+  graph.setGraph({ rankdir: 'LR', nodesep: 10, edgesep: 8, ranksep: 36, marginx: 8, marginy: 12 })
   // Dagre keeps ids as keys of objects, so it gets numbers and not the users' names.
   const id = (node: MapNode): string => String(nodes.indexOf(node))
-  for (const node of nodes) graph.setNode(id(node), { ...NODE })
-  for (const { from, to, stats } of edges) {
-    const height = LINE_HEIGHT * (1 + Number(stats.errors > 0) + Number(from.kind === 'queue')) + 4
-    graph.setEdge(id(from), id(to), { width: LABEL_WIDTH, height, labelpos: 'c' })
-  }
+  const labelHeight = ({ from, stats }: Edge): number =>
+    LINE_HEIGHT * (1 + Number(stats.errors > 0) + Number(from.kind === 'queue')) + 4
+  // A node's calls to itself are a loop above it, with the label on top.
+  const loops = new Map(
+    edges.filter(({ from, to }) => from === to).map((edge) => [edge.from, LOOP + labelHeight(edge)]),
+  )
+  for (const node of nodes) graph.setNode(id(node), { ...NODE, height: NODE.height + (loops.get(node) ?? 0) })
+  for (const edge of edges.filter(({ from, to }) => from !== to))
+    graph.setEdge(id(edge.from), id(edge.to), {
+      width: LABEL_WIDTH,
+      height: labelHeight(edge),
+      labelpos: 'c',
+    })
   layout(graph)
   const centre = (node: MapNode): Point => {
     const { x = 0, y = 0 } = graph.node(id(node))
-    return { x, y }
+    return { x, y: y + (loops.get(node) ?? 0) / 2 }
   }
   const placed = edges.map((edge) => {
-    const { x = 0, y = 0, points = [] } = graph.edge(id(edge.from), id(edge.to))
     const [from, to] = [centre(edge.from), centre(edge.to)]
-    if (edge.from === edge.to) return { edge, x, y, path: curve(points) }
+    if (edge.from === edge.to) {
+      const top = from.y - NODE.height / 2
+      const path = `M${from.x - LOOP} ${top}a${LOOP} ${LOOP} 0 0 1 ${2 * LOOP} 0`
+      return { edge, x: from.x, y: top - LOOP - labelHeight(edge) / 2, path }
+    }
+    const { x = 0, y = 0, points = [] } = graph.edge(id(edge.from), id(edge.to))
     const side = Math.sign(to.x - from.x)
     const flat = (point: Point, half: number): Point[] =>
       [-half, half].map((dx) => ({ x: point.x + side * dx, y: point.y }))

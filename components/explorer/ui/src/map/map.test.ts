@@ -169,6 +169,16 @@ test('of a large graph, a rare failing edge is shown with the path to it, and no
   expect(neighbourhood(graph, node(12)).edges).toHaveLength(5)
 })
 
+test('the calls of a service to itself begin and end at its node, within the drawing', () => {
+  const graph = new Graph()
+  const node = graph.node('service', 'web')
+  graph.connect(node, node, stats(1), '')
+  const { nodes, edges } = layOut(summary(graph))
+  const top = nodes[0]!.y - NODE.height / 2
+  expect(edges[0]!.path).toBe(`M${nodes[0]!.x - 16} ${top}a16 16 0 0 1 32 0`)
+  expect(edges[0]!.y).toBeGreaterThan(0)
+})
+
 test.each([
   ['postgresql localhost', 'localhost:5432'],
   ['postgresql localhost:5432', 'localhost:5432'],
