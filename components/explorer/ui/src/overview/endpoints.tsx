@@ -15,6 +15,8 @@ import { timeOf } from './activity'
 import { SERVICE } from './groups'
 import type { Marks } from './marks'
 import { SilentBadge } from './notices'
+import { lately, type Recent } from './recent'
+import { RecentFigure } from './recent-figure'
 import { about, equals, filterBy, isService, scope } from './scope'
 import type { Survey } from './survey'
 
@@ -126,14 +128,21 @@ export function Endpoints(props: {
   survey: Survey
   loaded: Loaded<Endpoint[]>
   marks: Marks | undefined
+  recent: Recent | undefined
 }): VNode {
   const { survey, loaded, marks } = props
   const sort = useSignal<{ key: keyof Endpoint; down: boolean }>({ key: 'change', down: true })
   const limit = useSignal(SHOWN)
   const marked = (loaded.data ?? []).map((one) => {
     const began = one.isKnown ? undefined : marks?.began.get(one.key)
+    const last = lately(props.recent, one.key, one.rate, one.errors)
     // All the time of a new endpoint is growth.
-    return { ...one, began, ...((one.isNew || began !== undefined) && { isNew: true, change: one.now }) }
+    return {
+      ...one,
+      began,
+      last,
+      ...((one.isNew || began !== undefined) && { isNew: true, change: one.now }),
+    }
   })
   const column = sort.value.key
   const list = marked.sort((a, b) => {
@@ -207,9 +216,11 @@ export function Endpoints(props: {
                   <td class="number">
                     {about()}
                     {sparse ? Math.round(endpoint.count) : number(endpoint.rate)}
+                    {!sparse && <RecentFigure lately={endpoint.last} of="rate" />}
                   </td>
                   <td class={`number ${endpoint.errors > 0 ? 'error-text' : 'muted'}`}>
                     {percent(endpoint.errors)}
+                    <RecentFigure lately={endpoint.last} of="errors" />
                   </td>
                   <td class="number">{duration(endpoint.now)}</td>
                   {hasEarlier && (

@@ -7,6 +7,8 @@ import { useLoad } from '../parts/load'
 import { ShowMore, SortHead, type Column } from '../parts/table'
 import { lengthOf, type Range } from '../range'
 import { beginsLate, endsEarly } from './activity'
+import { lately, type Lately, type Recent } from './recent'
+import { RecentFigure } from './recent-figure'
 import { about } from './scope'
 import type { Survey } from './survey'
 
@@ -16,6 +18,7 @@ interface Row {
   name: string
   rate: number
   errors: number
+  now: Lately
   p50: number
   p95: number
 }
@@ -42,6 +45,7 @@ export function FigureTable(props: {
   survey: Survey
   by: string
   groups: Counted[]
+  recent?: Recent | undefined
   timeOf: (key: string) => Range
   name: (group: Counted) => VNode
 }): VNode {
@@ -59,12 +63,15 @@ export function FigureTable(props: {
     .map((group): Row => {
       const time = props.timeOf(group.key)
       const [p50 = 0, p95 = 0] = [0.5, 0.95].map((p) => loaded.data?.(group.key, p))
-      return {
-        group,
+      const [rate, errors] = [group.count / lengthOf(time), errorRatio(group)]
+      const now = lately(props.recent, group.key, rate, errors)
+      return { group,
         time,
         name: group.key,
-        rate: group.count / lengthOf(time),
-        errors: errorRatio(group),
+        rate,
+        // What fails now comes first too.
+        errors: Math.max(errors, now.errors ?? 0),
+ now,
         p50,
         p95,
       }
@@ -103,7 +110,7 @@ export function FigureTable(props: {
             </tr>
           </thead>
           <tbody>
-            {rows.slice(0, limit.value).map(({ group, time, rate, errors, p50, p95 }) => (
+            {rows.slice(0, limit.value).map(({ group, time, rate, now, p50, p95 }) => (
               <tr key={group.key}>
                 <td>
                   {props.name(group)} <span class="muted during">{during(time, survey.activity.time)}</span>
@@ -120,8 +127,9 @@ export function FigureTable(props: {
                     >
                       {about()}
                       {number(rate)}
+<RecentFigure lately={now} of="rate" />
                     </td>
-                    <td class={`number ${errors > 0 ? 'error-text' : 'muted'}`}>{percent(errors)}</td>
+                    <td class={`number ${group.errors > 0 ? 'error-text' : 'muted'}`}>{percent(errorRatio(group))}<RecentFigure lately={now} of="errors" /></td>
                     <td class="number">{loaded.data && seconds(p50)}</td>
                     <td class="number">{loaded.data && seconds(p95)}</td>
                   </>

@@ -27,6 +27,7 @@ import type { Marks } from './marks'
 import { MetricsLimit } from './metrics-limit'
 import { Newest } from './newest'
 import { DataTime, Discarded, Silences, SilentBadge, Unnamed } from './notices'
+import { loadRecent, type Recent } from './recent'
 import { about, scope } from './scope'
 import { loadSurvey, type Survey } from './survey'
 import { Welcome } from './welcome'
@@ -96,7 +97,7 @@ function Totals({ survey }: { survey: Survey }): VNode {
 
 interface Parts {
   /** Stands beside the heat map. */
-  table: (survey: Survey, marks: Marks | undefined) => VNode
+  table: (survey: Survey, marks: Marks | undefined, recent: Recent | undefined) => VNode
   /** Stands below the endpoints. */
   more?: (survey: Survey) => VNode
 }
@@ -107,6 +108,9 @@ function Cards({ survey, table, more }: Parts & { survey: Survey }): VNode {
   const by = grouping()
   const few = survey.storedSpans < FEW_SPANS
   const endpoints = useLoad(survey.key, (signal) => loadEndpoints(survey, signal))
+  // The tables do without the last minutes if their query fails.
+  const last = useLoad(survey.key, (signal) => loadRecent(survey, signal))
+  const recent = last.error === undefined ? last.data : undefined
   // What begins or ends under a filter may only be errors, or a version. The page does without marks if they fail.
   const canMark = !scope.value.typed && endpoints.data !== undefined
   const marking = useLoad(canMark && !endpoints.loading ? survey.key : null, async (signal) =>
@@ -147,12 +151,12 @@ function Cards({ survey, table, more }: Parts & { survey: Survey }): VNode {
       <Charts survey={survey} marks={found.map((deploy) => deploy.at)} />
       {by.length > 0 && <Groups key={by.join()} survey={survey} by={by} />}
       <div class="cards beside-heat">
-        {table(survey, marks)}
+        {table(survey, marks, recent)}
         <Durations survey={survey} deploys={found} />
       </div>
       <div class="cards two">
         <div class="cards">
-          <Endpoints survey={survey} loaded={endpoints} marks={marks} />
+          <Endpoints survey={survey} loaded={endpoints} marks={marks} recent={recent} />
           {(survey.kinds.has('consumer') || survey.kinds.has('producer')) && <Queues survey={survey} />}
           {more?.(survey)}
         </div>
@@ -182,12 +186,13 @@ export function Dashboard(parts: Parts): VNode {
   )
 }
 
-const services = (survey: Survey, marks: Marks | undefined): VNode => (
+const services = (survey: Survey, marks: Marks | undefined, recent: Recent | undefined): VNode => (
   <FigureTable
     title="Service"
     survey={survey}
     by={SERVICE}
     groups={survey.services}
+    recent={recent}
     timeOf={(service) => timeOf(survey.activity, service)}
     name={({ key }) => (
       <>
