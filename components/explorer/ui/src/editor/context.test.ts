@@ -14,6 +14,12 @@ test('after an operator values fit, also within quotes', () => {
   expect(at('{ name="GET /pro¦')).toEqual({ kind: 'value', attribute: 'name', from: 7 })
 })
 
+test('in a list values fit', () => {
+  expect(at('{ name in (¦')).toEqual({ kind: 'value', attribute: 'name', from: 11 })
+  expect(at('{ name not in ("a,)", "b¦')).toEqual({ kind: 'value', attribute: 'name', from: 22 })
+  expect(at('{ name in ("a") && na¦')).toEqual({ kind: 'attribute', from: 19 })
+})
+
 test('elsewhere in a filter any attribute fits', () => {
   expect(at('{¦')).toEqual({ kind: 'attribute', from: 1 })
   expect(at('{ .a = "x" && na¦')).toEqual({ kind: 'attribute', from: 14 })

@@ -7,6 +7,10 @@ export type Context =
   | { kind: 'attribute'; from: number }
   | { kind: 'function'; from: number }
 
+/** Each has the attribute, and what is typed of its value. */
+const COMPARISON = /([^\s{}()=~!<>&|^,]+)\s*(?:=~|!~|!=|>=|<=|=|>|<)\s*([^\s{}()&|,]*)$/
+const LIST = /([^\s{}()=~!<>&|^,]+)\s+(?:not\s+)?in\s*\((?:[^(),]*,)*\s*([^\s{}()&|,]*)$/
+
 /** Works on half-written text: braces and quotes may still be open. */
 export function contextAt(text: string, at: number): Context | null {
   const before = text.slice(0, at)
@@ -17,7 +21,7 @@ export function contextAt(text: string, at: number): Context | null {
     const word = /(?:^|\|)\s*(\w*)$/.exec(masked)
     return word && masked.includes('|') ? { kind: 'function', from: at - (word[1]?.length ?? 0) } : null
   }
-  const value = /([^\s{}()=~!<>&|^,]+)\s*(?:=~|!~|!=|>=|<=|=|>|<)\s*([^\s{}()&|,]*)$/.exec(masked)
+  const value = COMPARISON.exec(masked) ?? LIST.exec(masked)
   if (value) {
     const typed = value[2]?.length ?? 0
     const end = value.index + (value[1]?.length ?? 0)
