@@ -238,6 +238,7 @@ test('targets are found under old and new attribute names, and in URLs', async (
       'web tax external',
       'web geo external',
       'web users',
+      'web worker',
       'web db-1 mysql database',
       'web mails rabbitmq queue',
       'jobs kafka queue web',

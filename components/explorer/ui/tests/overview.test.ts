@@ -158,7 +158,11 @@ test('each service has the rate, errors and duration of its requests, and a page
   ])
   await roughTexts(rows('Endpoints')).toEqual(['GET /items 0.5 10 % 10 ms slow traces causes'])
   await roughTexts(rows('Callers')).toEqual(['unknown_service:node 0.5/s 10 % 10 ms all failed'])
-  await roughTexts(rows('Callees')).toEqual(['sqlite database 5/s 0 % 10 ms all'])
+  await roughTexts(rows('Callees')).toEqual([
+    'sqlite database 5/s 0 % 10 ms all',
+    'lib 0.5/s 0 % 10 ms all',
+    expect.stringMatching(/^mail /),
+  ])
   // The call without a target is another service's.
   await texts(page.getByText(/^Connections show/)).toEqual([expect.not.stringContaining('unknown target')])
   await page.getByRole('button', { name: 'Rates and durations of all spans' }).click()

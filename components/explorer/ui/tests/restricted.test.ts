@@ -168,7 +168,7 @@ test('without weights the counts are those of stored spans, and say so', async (
 test('error groups have the visible errors only', async () => {
   const page = await open('errors')
   await texts(page.locator('.error-groups tbody tr')).toEqual([
-    expect.stringMatching(/^shelf \* is empty cart ≈ 40 .* ago Who is affected\?$/),
+    expect.stringMatching(/^shelf \* is empty get → store cart ≈ 40 .* ago Who is affected\?$/),
   ])
   await expectClean(page)
 })

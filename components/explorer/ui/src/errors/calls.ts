@@ -10,8 +10,9 @@ import { PAGE, subtract, type Count, type Counted } from './count'
 import { ADDED, label, messageField, messageOf, OPERATION, STATUS, typeField, withLabels } from './labels'
 import { betterEvents, servicesOf } from './sources'
 
-/** Most calls have a code of HTTP, so that is asked for first. */
-const CODES = ofSpan([...new Set([...HTTP_STATUS, ...STATUS_CODES])])
+const CODES = ofSpan(STATUS_CODES)
+/** The last of `CODES`. Most calls have one of these, so their queries do not wait for those of the others. */
+const HTTP_CODES = ofSpan(HTTP_STATUS)
 const PEERS = ofSpan([...HOST, ...CALLEE.slice(0, 1)])
 
 /** Counts the spans that meet a condition by operation and some more fields. */
@@ -35,11 +36,10 @@ async function countPeers(count: CountBy, spans: string, by: string[], place: nu
 const narrowed = (one: Value, condition: string, code: string): Value =>
   withLabels(one, { [ADDED.call]: allOf(label(one.labels, ADDED.call), condition), [ADDED.code]: code })
 
-/** The same for the attributes of the status code, one of which all `spans` have. */
-async function countCodes(count: CountBy, spans: string, place: number = 0): Promise<Value[]> {
-  const field = CODES[place]
+/** The same for the attributes of the status code. Each of the `spans` has one of the `fields`, and no code that precedes them. */
+async function countCodes(count: CountBy, spans: string, [field, ...others]: string[]): Promise<Value[]> {
   if (!field) return []
-  const lacking = unset(CODES.slice(0, place))
+  const lacking = unset(CODES.slice(0, CODES.indexOf(field)))
   const values = await countPeers(count, allOf(spans, ...lacking), [field])
   const calls = values
     .filter(({ labels }) => isSet(labels[field]))
@@ -50,17 +50,19 @@ async function countCodes(count: CountBy, spans: string, place: number = 0): Pro
         codeText(field, label(one.labels, field)),
       ),
     )
-  return calls.length < values.length ? [...calls, ...(await countCodes(count, spans, place + 1))] : calls
+  return calls.length < values.length ? [...calls, ...(await countCodes(count, spans, others))] : calls
 }
 
 async function countCalls(count: CountBy, type: string): Promise<Value[]> {
   if (type) return countPeers(count, '', [type])
   const noCode = allOf(...unset(CODES))
-  const [answered, others] = await Promise.all([
-    countCodes(count, hasAny(CODES)),
+  const [unanswered, ...answered] = await Promise.all([
     countPeers(count, noCode, []),
+    ...[CODES.slice(0, -HTTP_CODES.length), HTTP_CODES].map((fields) =>
+      countCodes(count, hasAny(fields), fields),
+    ),
   ])
-  return [...answered, ...others.map((one) => narrowed(one, noCode, ''))]
+  return [...answered.flat(), ...unanswered.map((one) => narrowed(one, noCode, ''))]
 }
 
 /** Divides the `bare` counts, which are those of one source that have no message. */
