@@ -175,7 +175,7 @@ test('the p95 of an edge is that of all its kinds of calls together', async () =
 test('an edge is wherever parent and child differ in their service, also among many spans', async () => {
   const page = await open('map', PROXIES)
   const edges = [
-    'web proxy 0.0033/s 50 % (50 % 4xx) 10 ms all failed',
+    'web proxy 0.0033/s 50 % 4xx 10 ms all failed',
     ...['gateway stock', 'proxy catalog', 'web gateway', 'web job', 'web taxes'].map(
       (ends) => `${ends} 0.0017/s 0 % 10 ms all`,
     ),

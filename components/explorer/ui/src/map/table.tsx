@@ -12,7 +12,7 @@ import { byImportance, type Edge, type MapNode } from './graph'
 import type { QueueTimes } from './queues'
 import { fieldOf } from './reader'
 import { hasFaults } from './stats'
-import { edgeP95Text, errorText, estimateMark, focusLink, nodeName, nodeType, rateText, rejectedText } from './text'
+import { edgeP95Text, errorText, estimateMark, failureText, focusLink, nodeName, nodeType, rateText } from './text'
 
 interface Row {
   edge: Edge
@@ -129,8 +129,7 @@ export function EdgeTable(props: {
                 </td>
                 <td class={`number ${hasFaults(edge.stats) ? 'error-text' : 'muted'}`}>
                   {estimateMark(edge)}
-                  {errorText(edge.stats)}
-{edge.stats.rejected > 0 && <span class="muted"> ({rejectedText(edge.stats)})</span>}
+                  {edge.stats.rejected > 0 ? failureText(edge.stats) : errorText(edge.stats)}
                 </td>
                 <td class="number">{edgeP95Text(edge)}</td>
                 {hasQueue && <td class="number">{queued > 0 && seconds(queued)}</td>}

@@ -29,12 +29,10 @@ export const errorText = (stats: Stats): string => percent(errorRatio(stats))
 export const failureText = (stats: Stats): string =>
   [
     hasFaults(stats) && `${percent((stats.errors - stats.rejected) / stats.count)} errors`,
-    stats.rejected > 0 && rejectedText(stats),
+    stats.rejected > 0 && `${percent(stats.rejected / stats.count)} 4xx`,
   ]
     .filter(Boolean)
     .join(', ')
-
-export const rejectedText = ({ rejected, count }: Stats): string => `${percent(rejected / count)} 4xx`
 
 export const p95Text = ({ p95, isBound }: Stats): string => `${isBound ? '≤ ' : ''}${seconds(p95)}`
 

@@ -45,10 +45,10 @@ export interface Lately {
 export function lately(recent: Recent | undefined, key: string, rate: number, errors: number): Lately {
   if (!recent) return {}
   const now = recent.counts.get(key) ?? { count: 0, errors: 0 }
-  /** By a factor of two, and by more than chance. */
+  /** By half of the lower one, and by more than chance. */
   const differ = (found: number, expected: number): boolean => {
     const [low, high] = [Math.min(found, expected), Math.max(found, expected)]
-    return high >= 2 * low && high - low > 3 * Math.sqrt(high * recent.weight)
+    return high >= 1.5 * low && high - low > 3 * Math.sqrt(high * recent.weight)
   }
   return {
     ...(differ(now.count, rate * RECENT_SECONDS) && { rate: now.count / RECENT_SECONDS }),
