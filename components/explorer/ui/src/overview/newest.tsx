@@ -19,7 +19,7 @@ const BUSY = 10
 /** With steady traffic, the range without the seconds whose spans are still arriving. */
 function settled({ range, activity, storedSpans }: Survey): Range {
   const seconds = lengthOf(activity.time)
-  const end = Math.min(range.end, Math.floor(Date.now() / 1000) - EXPORT_SECONDS)
+  const end = Math.min(range.end, Math.floor(Date.now() / 1000) - EXPORT_SECONDS - 1)
   const isSteady = storedSpans >= BUSY * seconds && end - activity.time.start > 6 * EXPORT_SECONDS
   return isSteady ? { start: range.start, end } : range
 }
