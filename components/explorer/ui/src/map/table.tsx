@@ -12,7 +12,16 @@ import { byImportance, type Edge, type MapNode } from './graph'
 import type { QueueTimes } from './queues'
 import { fieldOf } from './reader'
 import { hasFaults } from './stats'
-import { edgeP95Text, errorText, estimateMark, failureText, focusLink, nodeName, nodeType, rateText } from './text'
+import {
+  edgeP95Text,
+  errorText,
+  estimateMark,
+  failureText,
+  focusLink,
+  nodeName,
+  nodeType,
+  rateText,
+} from './text'
 
 interface Row {
   edge: Edge

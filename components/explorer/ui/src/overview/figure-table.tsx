@@ -65,13 +65,14 @@ export function FigureTable(props: {
       const [p50 = 0, p95 = 0] = [0.5, 0.95].map((p) => loaded.data?.(group.key, p))
       const [rate, errors] = [group.count / lengthOf(time), errorRatio(group)]
       const now = lately(props.recent, group.key, rate, errors)
-      return { group,
+      return {
+        group,
         time,
         name: group.key,
         rate,
         // What fails now comes first too.
         errors: Math.max(errors, now.errors ?? 0),
- now,
+        now,
         p50,
         p95,
       }
@@ -127,9 +128,12 @@ export function FigureTable(props: {
                     >
                       {about()}
                       {number(rate)}
-<RecentFigure lately={now} of="rate" />
+                      <RecentFigure lately={now} of="rate" />
                     </td>
-                    <td class={`number ${group.errors > 0 ? 'error-text' : 'muted'}`}>{percent(errorRatio(group))}<RecentFigure lately={now} of="errors" /></td>
+                    <td class={`number ${group.errors > 0 ? 'error-text' : 'muted'}`}>
+                      {percent(errorRatio(group))}
+                      <RecentFigure lately={now} of="errors" />
+                    </td>
                     <td class="number">{loaded.data && seconds(p50)}</td>
                     <td class="number">{loaded.data && seconds(p95)}</td>
                   </>

@@ -39,7 +39,8 @@ export function errorOf(span: {
   const exceptions = read(EXCEPTION_EVENT).filter(({ type, message }) => type || message)
   const events = exceptions.length > 0 ? exceptions : read(OPENTRACING_ERROR_EVENT).filter(({ type }) => type)
   const fatal = events.find((event) => repeats(span.statusMessage, event)) ?? events.at(-1)
-  const first = (keys: string[]): string => keys.map((key) => valueIn(span.attributes, key)).find(Boolean) ?? ''
+  const first = (keys: string[]): string =>
+    keys.map((key) => valueIn(span.attributes, key)).find(Boolean) ?? ''
   const { type, code, message } = fatal
     ? { ...fatal, code: '' }
     : { ...readType(first(ERROR_TYPE)), message: first(ERROR_MESSAGE) }

@@ -129,7 +129,8 @@ function failureOf(details: SpanDetails): string {
   const text = shortened(errorText(error))
   const status = details.statusMessage
   // A status message may be longer than what is shown of an exception, or say something else.
-  if (status && status.includes(error.message)) return status.includes(error.type) ? status : `${error.type}: ${status}`
+  if (status && status.includes(error.message))
+    return status.includes(error.type) ? status : `${error.type}: ${status}`
   if (status) return `${text} (${status})`
   return text || (error.code ? `Failed with ${error.code}` : 'Failed, without a message')
 }
