@@ -28,7 +28,7 @@ pub use ast::{
 };
 pub use error::ParseError;
 pub use hints::{ComparedFields, Exemplars, Hints, Sample};
-pub use list::without_lists;
+pub use list::{has_empty_list, without_lists};
 pub use never::NeverMatches;
 pub use parse::parse;
 pub use query::reads_tree;

@@ -3,6 +3,7 @@
 //! A list stands for comparisons with `=` or `!=`. No tree has a node for it, so whatever reads a tree needs no case for it.
 
 use std::borrow::Cow;
+use std::ops::Range;
 
 use crate::ast::{BinaryOp, Compare, Expr, Field, Static};
 use crate::chain::{Growing, Logic, TooDeep};
@@ -145,14 +146,33 @@ fn literal(value: &Static) -> String {
 ///
 /// The text need not parse: filters of tag requests may be half-typed. From the first list that cannot be read on, it is unchanged.
 pub fn without_lists(text: &str) -> Cow<'_, str> {
+    let (mut rewritten, mut copied) = (String::new(), 0);
+    for (place, list) in lists(text) {
+        rewritten.push_str(&text[copied..place.start]);
+        rewritten.push_str(&list.text());
+        copied = place.end;
+    }
+    match copied {
+        0 => text.into(),
+        _ => (rewritten + &text[copied..]).into(),
+    }
+}
+
+/// Whether a query has `in ()` or `not in ()`, which its tree does not show.
+pub fn has_empty_list(text: &str) -> bool {
+    lists(text).iter().any(|(_, list)| list.values.is_empty())
+}
+
+/// Returns the lists of a text up to the first that cannot be read, each with its bytes from its field on.
+fn lists(text: &str) -> Vec<(Range<usize>, List<'_>)> {
     let is_word = |(at, word): (usize, &str)| {
         !text[..at].ends_with(char::is_alphanumeric)
             && !text[at + word.len()..].starts_with(char::is_alphanumeric)
     };
     if !text.match_indices("in").any(is_word) {
-        return text.into();
+        return Vec::new();
     }
-    let (mut lexer, mut rewritten, mut copied) = (Lexer::new(text), String::new(), 0);
+    let (mut lexer, mut lists) = (Lexer::new(text), Vec::new());
     // What the token before has begun or was, and where.
     let (mut scope, mut field) = (None, None::<(Field, usize, usize)>);
     let mut bytes = 0;
@@ -168,9 +188,7 @@ pub fn without_lists(text: &str) -> Cow<'_, str> {
             match List::read(&mut lexer, &token, (&field, &text[from..to]), &mut bytes) {
                 Ok(None) => {}
                 Ok(Some(list)) => {
-                    rewritten.push_str(&text[copied..from]);
-                    rewritten.push_str(&list.text());
-                    copied = lexer.position();
+                    lists.push((from..lexer.position(), list));
                     continue;
                 }
                 Err(_) => break,
@@ -190,8 +208,5 @@ pub fn without_lists(text: &str) -> Cow<'_, str> {
             _ => {}
         }
     }
-    match copied {
-        0 => text.into(),
-        _ => (rewritten + &text[copied..]).into(),
-    }
+    lists
 }

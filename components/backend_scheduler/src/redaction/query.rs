@@ -1,8 +1,8 @@
 //! Which queries may say what has to go: one spanset with positive conditions on the contents of a span.
 
 use vivace_traceql::{
-    BinaryOp, Body, Compare, Element, Expr, Field, Intrinsic, Scope, SpansetExpr, parse,
-    without_lists,
+    BinaryOp, Body, Compare, Element, Expr, Field, Intrinsic, Scope, SpansetExpr, has_empty_list,
+    parse, without_lists,
 };
 
 /// Who accepts a redaction query.
@@ -18,6 +18,10 @@ pub(crate) enum QueryForm {
 pub(crate) fn check(text: &str) -> Result<QueryForm, String> {
     let query = parse(text).map_err(|error| format!("invalid query: {error}"))?;
     vivace_traceql::validate(&query).map_err(|error| format!("invalid query: {error}"))?;
+    // With an empty variable, `not in ()` would delete every trace that has the attribute.
+    if has_empty_list(text) {
+        return Err("a list in a redaction query needs at least one value".to_owned());
+    }
     let Body::Spans(pipeline) = &query.body else {
         return Err(only("one spanset, without metrics"));
     };
@@ -64,7 +68,7 @@ fn check_filter(filter: &Expr) -> Result<QueryForm, String> {
             _ => Err(only("attributes before != nil")),
         },
         _ => Err(only(
-            "comparisons with =, =~ and != nil, joined by && and ||",
+            "comparisons with =, =~, in and != nil, joined by && and ||",
         )),
     }
 }
@@ -97,8 +101,14 @@ mod tests {
         let form = check("{ span.a = 1 || span.a = 2 }");
         assert_eq!(form, Ok(QueryForm::Portable));
         assert_eq!(check("{ span.a in (1, 2) }"), Ok(QueryForm::Extended));
-        for text in ["{ span.a not in (1) }", "{ span.a in () }"] {
-            assert!(check(text).is_err(), "{text}");
+        assert!(check("{ span.a not in (1) }").is_err());
+    }
+
+    #[test]
+    fn an_empty_list_is_rejected() {
+        for text in ["{ span.a in () }", "{ span.b = 1 && span.a not in ([]) }"] {
+            let error = check(text).unwrap_err();
+            assert!(error.contains("at least one value"), "{text}: {error}");
         }
     }
 }
