@@ -1964,7 +1964,7 @@ components:
         <<: &comparison
           competingEndpoint:
             type: object
-            description: A root operation that is new or much busier. A finding shares its service or peer with it, and a critical time has only its spans.
+            description: An endpoint that is new or much busier. A finding shares its service or peer with it, and a critical time has only its spans.
             properties: {service: *string, operation: *string, growth: {<<: *number, description: Its growth against that of the typical endpoint. Absent if it is new.}}
           service: *string
           operation: *string
@@ -1978,7 +1978,7 @@ components:
         addedSeconds: {<<: *number, description: What it adds to the average request.}
         endpoint:
           type: object
-          description: The root operation that it affects most, with the mean duration of its requests and what the finding adds to one.
+          description: The endpoint that it affects most, with the mean duration of its requests and what the finding adds to one.
           properties: {service: *string, operation: *string, baseline: *number, observed: *number, addedSeconds: *number}
         baselineExamples: *traceIds
         statement: {type: string, description: The database statement of most of its spans.}

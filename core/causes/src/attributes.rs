@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rkyv::{Archive, Deserialize, Serialize};
-use vivace_semconv::keys::PEER_PORT;
+use vivace_semconv::keys::{INSTANCE_PREFIXES, PEER_PORT};
 use vivace_semconv::restates_failure;
 use vivace_sort::ColdSort;
 use vivace_traceql::{Attribute, Field, Scope, Static};
@@ -18,31 +18,12 @@ use crate::sums::{UNIT, Weights};
 use crate::thresholds::*;
 
 const LISTED_VALUES: usize = 10;
-/// How the keys begin that say where a span ran or what it called, the best name for that first.
-const INSTANCE_KEYS: [&str; 16] = [
-    "k8s.pod.name",
-    "service.instance.id",
-    "host.name",
-    "k8s.pod.",
-    "k8s.node.",
-    "container.",
-    "host.",
-    "server.",
-    "http.host",
-    "net.",
-    "network.",
-    "process.",
-    "os.",
-    "telemetry.",
-    "url.",
-    "http.url",
-];
-/// Stands between such a key of a resource and the name of its service.
+/// Stands between a key of [`INSTANCE_PREFIXES`] and the name of its service.
 const SERVICE_SEPARATOR: char = '\x1f';
 
-/// Returns the position of a key among [`INSTANCE_KEYS`].
+/// Returns the position of a key among [`INSTANCE_PREFIXES`].
 fn instance_rank(key: &[u8]) -> Option<usize> {
-    INSTANCE_KEYS
+    INSTANCE_PREFIXES
         .iter()
         .position(|prefix| key.starts_with(prefix.as_bytes()))
 }
@@ -147,6 +128,10 @@ impl Profile {
         self.values
             .binary_search_by_key(&hash, |known| known.0)
             .is_ok()
+    }
+
+    fn has_name(&self, name: Option<&str>) -> bool {
+        name.is_some_and(|name| self.has(hash_of(ValueScope::Name, b"", name.as_bytes(), true)))
     }
 
     /// Sets the database statement or the URL, and the exception of the affected span. Either may be empty.
@@ -340,17 +325,12 @@ impl Profiles {
         endpoint: Option<&str>,
         competitor: Option<&str>,
     ) -> Vec<AttributeValue> {
-        let has_name = |profile: &Profile, name: Option<&str>| {
-            name.is_some_and(|name| {
-                profile.has(hash_of(ValueScope::Name, b"", name.as_bytes(), true))
-            })
-        };
-        let is_compared = |one: &&Profile| has_name(one, endpoint) || !has_name(one, competitor);
+        let is_compared = |one: &&Profile| one.has_name(endpoint) || !one.has_name(competitor);
         let [baseline, observed] = &self.sides;
         let sides = Sides { baseline, observed }
             .map(|side| Vec::from_iter(side.iter().filter(is_compared)));
         let all = sides.iter().flatten();
-        let of_endpoint = Vec::from_iter(all.filter(|profile| has_name(profile, endpoint)));
+        let of_endpoint = Vec::from_iter(all.filter(|profile| profile.has_name(endpoint)));
         let mut values = distinctive(&sides, &|hash| {
             of_endpoint.is_empty() || !of_endpoint.iter().all(|profile| profile.has(hash))
         });
@@ -368,36 +348,36 @@ impl Profiles {
         values
     }
 
-    /// Returns a statement that at least half of the affected spans have, apart from its literals.
-    pub(crate) fn statement(&self) -> Option<String> {
-        self.usual(
-            |profile| &profile.statement,
-            |text| {
-                let unquoted = text.split('\'').step_by(2).flat_map(str::chars);
-                unquoted.filter(|one| one.is_alphabetic()).collect()
-            },
-        )
+    /// Returns a statement that at least half of the affected spans have, apart from its literals. Some drivers give all statements
+    /// one name, so only the spans of the `endpoint` count, if there are any.
+    pub(crate) fn statement(&self, endpoint: Option<&str>) -> Option<String> {
+        let (own, others): (Vec<_>, _) =
+            self.sides[1].iter().partition(|one| one.has_name(endpoint));
+        let affected = if own.is_empty() { others } else { own };
+        usual(affected.iter().map(|one| &*one.statement), |text| {
+            let unquoted = text.split('\'').step_by(2).flat_map(str::chars);
+            unquoted.filter(|one| one.is_alphabetic()).collect()
+        })
     }
 
     /// Returns an exception of the type that at least half of the affected spans have.
     pub(crate) fn exception(&self) -> Option<String> {
-        self.usual(
-            |profile| &profile.exception,
-            |text| text.split(": ").take(1).collect(),
-        )
+        let exceptions = self.sides[1].iter().map(|one| &*one.exception);
+        usual(exceptions, |text| text.split(": ").take(1).collect())
     }
+}
 
-    fn usual(&self, text_of: fn(&Profile) -> &str, group_of: fn(&str) -> String) -> Option<String> {
-        let mut groups: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-        let affected = &self.sides[1];
-        for text in affected.iter().map(text_of).filter(|text| !text.is_empty()) {
-            groups.entry(group_of(text)).or_default().push(text);
-        }
-        let mut texts = (groups.into_values()).find(|texts| 2 * texts.len() >= affected.len())?;
-        texts.cold_sort();
-        let commonest = texts
-            .chunk_by(|a, b| a == b)
-            .max_by_key(|same| same.len())?;
-        Some(commonest[0].to_owned())
+/// Returns the commonest text of a group that has at least half of all.
+fn usual<'t>(
+    all: impl ExactSizeIterator<Item = &'t str>,
+    group_of: fn(&str) -> String,
+) -> Option<String> {
+    let (count, mut groups) = (all.len(), BTreeMap::<String, Vec<&str>>::new());
+    for text in all.filter(|text| !text.is_empty()) {
+        groups.entry(group_of(text)).or_default().push(text);
     }
+    let mut texts = (groups.into_values()).find(|texts| 2 * texts.len() >= count)?;
+    texts.cold_sort();
+    let equal = texts.chunk_by(|a, b| a == b);
+    Some(equal.max_by_key(|same| same.len())?[0].to_owned())
 }

@@ -1,14 +1,16 @@
 //! What the children of each span say about it: whom it calls, whether its failure is its own, and what it waits for.
 
+use vivace_semconv::call::{is_callee, is_too_late};
+
 use crate::record::{Name, Parent, Span};
-use crate::summary::{CLIENT, CONSUMER, INTERNAL, PRODUCER, SERVER};
+use crate::summary::{CLIENT, CONSUMER, INTERNAL, PRODUCER, SummaryDialect};
 
 /// A child is background work if it outlives its parent by more than so many nanoseconds, and than this part of the parent's duration.
 const LEAST_OVERHANG: (u64, u64) = (5_000_000, 20);
 /// Spans of Node.js start at whole milliseconds, so an immediate retry can seem to overlap the attempt before it.
 const START_PRECISION: u64 = 1_000_000;
-/// The ancestors of a span that are searched for one that outlasts it.
-const MAX_ENDED_ANCESTORS: usize = 16;
+/// The ancestors of a span that are looked at.
+const MAX_ANCESTORS: usize = 16;
 
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Node {
@@ -29,8 +31,12 @@ pub(crate) struct Node {
     pub backoff: u64,
     /// If it has children that outlive it by far: its time in which no other child runs.
     pub foreground: Option<u64>,
-    /// A sibling reports the same database query.
-    pub is_duplicate: bool,
+    /// It starts after its caller has timed out.
+    pub is_late: bool,
+    /// It is late or below such a span, or a sibling reports the same database query.
+    pub is_left_out: bool,
+    /// It has a child that is neither a callee for which it waits, nor a consumer.
+    pub has_steps: bool,
     /// It only opens the connection for a call above it.
     pub is_connect: bool,
     /// Another call runs below it, and covers the wait for the peer.
@@ -64,6 +70,10 @@ pub(crate) fn parent_of(spans: &[Span], at: usize) -> Option<usize> {
     }
 }
 
+pub(crate) fn ancestors(spans: &[Span], at: usize) -> impl Iterator<Item = usize> {
+    std::iter::successors(parent_of(spans, at), |at| parent_of(spans, *at)).take(MAX_ANCESTORS)
+}
+
 /// The callee of a client is not: it outlives a timeout.
 #[inline]
 fn is_background(child: &Span, parent: &Span) -> bool {
@@ -80,9 +90,8 @@ fn is_background(child: &Span, parent: &Span) -> bool {
 /// Returns the nearest ancestor that lasts until the end of a span, and the span's time after the end of those between them. Some
 /// frameworks end the span of a handler before its asynchronous calls, or make a call the child of the one before.
 fn covering_ancestor(spans: &[Span], at: usize) -> Option<(usize, u64)> {
-    let (span, mut from, mut above) = (&spans[at], spans[at].start, at);
-    for _ in 0..MAX_ENDED_ANCESTORS {
-        above = parent_of(spans, above).filter(|above| spans[*above].service == span.service)?;
+    let (span, mut from) = (&spans[at], spans[at].start);
+    for above in ancestors(spans, at).take_while(|above| spans[*above].service == span.service) {
         match &spans[above] {
             ancestor if ancestor.end() >= span.end() => return Some((above, span.end() - from)),
             ancestor if matches!(ancestor.kind, INTERNAL | CLIENT) => {
@@ -96,7 +105,8 @@ fn covering_ancestor(spans: &[Span], at: usize) -> Option<(usize, u64)> {
 
 impl Children {
     /// Completes a node for each span. They have their operations.
-    pub fn examine(&mut self, spans: &[Span], nodes: &mut [Node]) {
+    pub fn examine(&mut self, spans: &[Span], nodes: &mut [Node], dialect: SummaryDialect) {
+        let is_current = dialect == SummaryDialect::Current;
         let (mut has_failures, mut has_background) = (false, false);
         for (at, span) in spans.iter().enumerate() {
             has_failures |= span.has_failed();
@@ -104,7 +114,17 @@ impl Children {
                 continue;
             };
             let (parent, node) = (&spans[above], &mut nodes[above]);
-            if is_background(span, parent) {
+            let is_callee = is_callee(parent.kind, span.kind, span.service != parent.service);
+            if parent.is_error
+                && is_callee
+                && is_current
+                && is_too_late(parent.times(), span.times())
+            {
+                nodes[at].is_late = true;
+                continue;
+            }
+            let is_background = is_background(span, parent);
+            if is_background {
                 (node.foreground, has_background) = (Some(parent.duration), true);
             }
             if (parent.kind, span.kind) == (CLIENT, CONSUMER)
@@ -118,8 +138,11 @@ impl Children {
             }
             node.awaited += 1;
             let length = |at: usize| (spans[at].duration, spans[at].id);
-            if parent.kind == CLIENT
-                && (span.kind == SERVER || span.service != parent.service)
+            node.has_steps |= !is_callee || is_background;
+            if parent.kind != CLIENT && (node.has_steps || !is_current) {
+                // A proxy without client spans only waits. Beside other steps, its self time is its own.
+                node.callee = None;
+            } else if is_callee
                 && (node.callee).is_none_or(|known| length(known as usize) < length(at))
             {
                 node.callee = Some(at as u32);
@@ -134,6 +157,7 @@ impl Children {
             self.measure_foreground(spans, nodes);
         }
         if has_failures {
+            leave_out_late_spans(spans, nodes);
             pass_failures_up(spans, nodes);
             self.list(spans, |above| nodes[above].has_failure_below);
             self.excuse_later_siblings(spans, nodes);
@@ -214,8 +238,18 @@ impl Children {
     }
 }
 
+fn leave_out_late_spans(spans: &[Span], nodes: &mut [Node]) {
+    for at in 0..spans.len() {
+        let mut path = [at].into_iter().chain(ancestors(spans, at));
+        nodes[at].is_left_out = path.any(|step| nodes[step].is_late);
+    }
+}
+
 fn pass_failures_up(spans: &[Span], nodes: &mut [Node]) {
     for mut at in (0..spans.len()).filter(|at| spans[*at].has_failed()) {
+        if nodes[at].is_left_out {
+            continue;
+        }
         if (spans[at].writes_response || nodes[at].is_connect)
             && parent_of(spans, at).is_some_and(|above| spans[above].has_failed())
         {

@@ -9,7 +9,7 @@ use crate::strata::Compared;
 use crate::summary::{Role, Stratum};
 use crate::thresholds::*;
 
-/// A root operation that is new or much busier, and uses what has become slow.
+/// An endpoint that is new or much busier, and uses what has become slow.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct CompetingEndpoint {
     pub service: String,

@@ -11,24 +11,7 @@ use crate::summary::{CLIENT, Operation};
 use crate::sums::Sum as _;
 
 /// The kind of the root operation of a trace that is only a database command, a poll or the opening of a connection. To release 0.3 that is one more root operation.
-const LONE_COMMAND: u8 = 0x80 | CLIENT;
-
-/// Returns the operation by which a trace is grouped with others. `is_waiting` says that the root is a poll, or opens a connection.
-#[inline]
-pub(crate) fn root_operation(root: &Span, spans: &[Span], is_waiting: bool) -> (Name, Name, u8) {
-    let is_lone = root.parent == Parent::Root
-        && match is_waiting {
-            true => spans
-                .iter()
-                .all(|span| span.parent == Parent::Root || !is_request(span.kind, false, false)),
-            false => {
-                !is_request(root.kind, true, root.database != Name::default())
-                    && spans.iter().all(|span| span.kind == CLIENT)
-            }
-        };
-    let kind = if is_lone { LONE_COMMAND } else { root.kind };
-    (root.service, root.name, kind)
-}
+pub(crate) const LONE_COMMAND: u8 = 0x80 | CLIENT;
 
 /// Returns whether the traces with this root operation are no requests.
 pub(crate) fn is_lone_command(root: &Operation) -> bool {
@@ -81,7 +64,7 @@ pub(crate) fn mark_duplicate_queries(
         // Concurrent queries overlap too, but come from one library, which names the databases of both or of neither.
         let is_other_report = outer.scope != inner.scope
             || (outer.peer == outer.database) != (inner.peer == inner.database);
-        nodes[second].is_duplicate = is_other_report
+        nodes[second].is_left_out |= is_other_report
             && (outer.parent, outer.database) == (inner.parent, inner.database)
             && inner.end() <= outer.end()
             && (outer.is_error || !inner.is_error);

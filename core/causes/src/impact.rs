@@ -12,7 +12,7 @@ use crate::summary::{Link, Stratum};
 use crate::sums::{Calls, Requests, SECOND, Sum as _, Totals, ratio};
 use crate::thresholds::*;
 
-/// A root operation, with the mean seconds of its requests.
+/// An endpoint, with the mean seconds of its requests.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Endpoint {

@@ -8,14 +8,7 @@ use crate::summary::{FOREGROUND, Operation, THROTTLED};
 
 impl Operation {
     pub fn kind_name(&self) -> &'static str {
-        let names = [
-            "unspecified",
-            "internal",
-            "server",
-            "client",
-            "producer",
-            "consumer",
-        ];
+        let names = &vivace_semconv::kind::NAMES;
         names.get(usize::from(self.kind)).unwrap_or(&names[0])
     }
 

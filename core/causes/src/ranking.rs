@@ -48,7 +48,7 @@ impl Rules {
         let summaries = Sides::new(baseline, observed);
         let mut peers = Peers::new(summaries);
         log.apply(rules::PEERS, |rule| rule(&mut peers));
-        let regrouped = peers.regroup(summaries);
+        let regrouped = peers.regroup();
         let summaries = regrouped.as_ref().map_or(summaries, Sides::as_ref);
 
         let by_endpoint = compare(summaries, &mut log);

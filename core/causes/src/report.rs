@@ -194,11 +194,11 @@ impl Finding {
     fn add_attributes(&mut self, profiles: &Profiles) {
         let is_url =
             |text: &mut String| text.starts_with("http://") || text.starts_with("https://");
-        self.statement = profiles.statement();
+        let endpoint = self.endpoint.as_ref().map(|one| &*one.operation);
+        self.statement = profiles.statement(endpoint);
         let url = self.statement.take_if(is_url);
         self.url = url.filter(|url| !self.selects_other_peers || is_url_of(url, &self.peer));
         self.exception = (profiles.exception()).filter(|_| self.r#type == FindingType::Errors);
-        let endpoint = self.endpoint.as_ref().map(|one| &*one.operation);
         let competitor = self.competing_endpoint.as_ref().map(|one| &*one.operation);
         self.attributes = profiles.distinctive_values(endpoint, competitor);
         self.attributes.truncate(ATTRIBUTE_VALUES);

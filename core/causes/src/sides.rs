@@ -56,6 +56,13 @@ impl<T> Sides<Option<T>> {
     }
 }
 
+impl<V> Sides<Option<&V>> {
+    /// Returns a part of the values, or its default for a side that has none.
+    pub(crate) fn get<T: Default>(self, part: impl Fn(&V) -> T) -> Sides<T> {
+        self.map(|side| side.map(&part).unwrap_or_default())
+    }
+}
+
 impl Sides<f64> {
     pub(crate) fn growth(self) -> f64 {
         self.observed - self.baseline

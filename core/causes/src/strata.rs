@@ -19,9 +19,8 @@ pub(crate) struct Row<'s, K, V> {
 pub(crate) type TimingRow<'s> = Row<'s, Group, Timing>;
 
 impl<K, V> Row<'_, K, V> {
-    /// Returns a part of the values, or its default for a side that has none.
     pub fn get<T: Default>(&self, part: impl Fn(&V) -> T) -> Sides<T> {
-        self.sides.map(|side| side.map(&part).unwrap_or_default())
+        self.sides.get(part)
     }
 }
 
@@ -61,10 +60,9 @@ pub(crate) struct Strata<'s> {
 impl<'s> Strata<'s> {
     pub fn new(summaries: Sides<&'s Summary>) -> Self {
         let pairs = Table::pair(summaries.map(|side| &side.requests)).into_iter();
-        let or_default = |side: Option<&Requests>| side.copied().unwrap_or_default();
         Self {
             summaries,
-            requests: BTreeMap::from_iter(pairs.map(|(key, sides)| (key, sides.map(or_default)))),
+            requests: BTreeMap::from_iter(pairs.map(|(key, sides)| (key, sides.get(|own| *own)))),
             incomplete: summaries.map(|side| side.left_out),
         }
     }

@@ -51,7 +51,7 @@ pub(crate) enum Shape {
     Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Archive, Serialize, Deserialize,
 )]
 pub(crate) struct Stratum {
-    /// Without a root: the earliest orphan.
+    /// The endpoint. Without a root, the earliest orphan takes its place.
     pub root: Operation,
     pub shape: Shape,
 }
@@ -81,6 +81,12 @@ pub(crate) enum Role {
     Request,
     /// A second observation of a retry: the pause before it.
     Backoff,
+}
+
+impl Role {
+    pub fn has_callee(self) -> bool {
+        matches!(self, Self::Call | Self::Outlasted)
+    }
 }
 
 /// Spans whose times are comparable.
@@ -217,6 +223,16 @@ impl<K: Key, V: Sum> Table<K, V> {
         }
     }
 
+    /// Returns its rows under other keys. Rows with equal keys become one, and those without any are dropped.
+    pub fn with_keys(&self, key_of: impl Fn(&K) -> Option<K>) -> Self {
+        let mut table = Self::default();
+        for (key, value) in self.iter().filter_map(|row| Some((key_of(row.0)?, row.1))) {
+            table.add(key, value);
+        }
+        table.is_cut |= self.is_cut;
+        table
+    }
+
     pub fn get(&self, key: &K) -> Option<&V> {
         self.rows.get(&(key.name_bytes(), key.clone()))
     }
@@ -255,12 +271,14 @@ pub type OperationKey = (String, String, u8);
 
 /// The release whose rules a summary follows. Only summaries of one dialect merge, so during a rolling upgrade all processes use
 /// that of the oldest.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SummaryDialect {
     /// Without queues and details, and with errors by span.
     Release03,
     /// Without the durations of requests, kinds of waiting, ports, and means over time.
     Release04,
+    /// With roots as endpoints, calls only from client spans, late answers, and the long polls of servers as requests.
+    Release05,
     #[default]
     Current,
 }
@@ -269,7 +287,8 @@ impl SummaryDialect {
     /// Returns the dialect to fall back to if a peer refuses this one.
     pub fn previous(self) -> Self {
         match self {
-            Self::Current => Self::Release04,
+            Self::Current => Self::Release05,
+            Self::Release05 => Self::Release04,
             Self::Release04 | Self::Release03 => Self::Release03,
         }
     }

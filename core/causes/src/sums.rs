@@ -54,7 +54,7 @@ pub(crate) fn ratio(dividend: u128, divisor: u128) -> f64 {
 macro_rules! sums {
     ($(#[$doc:meta])* $name:ident { $($(#[$about:meta])* $field:ident: $kind:ty,)* }) => {
         $(#[$doc])*
-        #[derive(Clone, Debug, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
+        #[derive(Clone, Debug, Default, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
         pub(crate) struct $name {
             $($(#[$about])* pub $field: $kind,)*
         }
@@ -66,6 +66,7 @@ macro_rules! sums {
         }
     };
 }
+pub(crate) use sums;
 
 sums! {
     /// Of one observation for each trace.

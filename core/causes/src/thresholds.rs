@@ -27,6 +27,10 @@ pub const OUTSTANDING_PEER_SHARE: f64 = 0.3;
 pub const OVERTAKING_SHARE: f64 = 0.1;
 /// Traces without a root are compared if they are this share of the baseline, as for a reader who may not see the roots.
 pub const USUAL_ROOTLESS: f64 = 0.1;
+/// A span that usually has less time around its callee only passes requests on.
+pub const RELAY_TIME: f64 = 2.0 * MILLISECOND;
+/// A range may end before most of its roots that usually last so long.
+pub const LONG_ROOT: f64 = 30.0 * SECOND;
 /// If less of the traffic has an endpoint of the baseline, or this much has rare ones, these endpoints are not told apart.
 pub const POOLED_SHARE: f64 = 0.1;
 /// A stratum with fewer traces on a side says little.

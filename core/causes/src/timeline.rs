@@ -107,6 +107,11 @@ pub(crate) struct Timeline {
 impl Timeline {
     const LEVELS_BEYOND: u8 = 4;
 
+    /// Returns the cells of an endpoint in its own requests.
+    pub fn requests(&self, endpoint: &Operation) -> Option<&Cells> {
+        self.series.get(&(endpoint.clone(), endpoint.clone()))
+    }
+
     /// For traces that start within so many seconds.
     pub fn new(seconds: u64) -> Self {
         let widest = (seconds / INTERVALS).next_power_of_two().ilog2() as u8;

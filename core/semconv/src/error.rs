@@ -78,31 +78,21 @@ fn fatal_event(
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    /// Reads `key=value | key=value`.
-    fn attributes(line: &str) -> impl Fn(&str) -> Option<String> {
-        move |key| {
-            let mut pairs = line.split(" | ").filter_map(|pair| pair.split_once('='));
-            Some(pairs.find(|pair| pair.0 == key)?.1.to_owned())
-        }
-    }
+    use crate::cases::{ERRORS, Pairs, cases};
 
     #[test]
     fn each_case_of_the_table_has_its_error() {
-        let cases: Vec<_> = include_str!("../errors.txt").split("\n\n").collect();
-        assert!(cases.len() > 1);
-        for case in &cases[1..] {
-            let lines = || case.lines().filter_map(|line| line.split_once(": "));
-            let field = |name| lines().find(|line| line.0 == name).unwrap_or_default().1;
-            let events = lines().filter(|line| line.0 == "event");
-            let events: Vec<_> = events.map(|line| attributes(line.1)).collect();
+        let attributes = |line| move |key: &str| Pairs(line).get(key).map(str::to_owned);
+        for case in cases(ERRORS) {
+            let events = Vec::from_iter(case.fields("event").map(attributes));
             let expected = SpanError {
-                type_name: field("type").into(),
-                code: field("code").into(),
-                message: field("message").into(),
+                type_name: case.field("type").into(),
+                code: case.field("code").into(),
+                message: case.field("message").into(),
             };
-            let error = SpanError::of(field("status"), attributes(field("span")), &events);
-            assert_eq!(error, expected, "{}", field("case"));
+            let span = attributes(case.field("span"));
+            let error = SpanError::of(case.field("status"), span, &events);
+            assert_eq!(error, expected, "{}", case.field("case"));
         }
     }
 }

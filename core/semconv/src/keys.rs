@@ -102,3 +102,23 @@ pub const OPENTRACING_ERROR_EVENT: [&str; 2] = ["error.kind", "message"];
 pub const ERROR_TYPE: [&str; 2] = ["exception.type", "error.type"];
 /// The message of an error, on the span itself.
 pub const ERROR_MESSAGE: [&str; 2] = ["exception.message", "error.message"];
+
+/// How the keys begin that say where a span ran or what it called, the best name for that first.
+pub const INSTANCE_PREFIXES: [&str; 16] = [
+    "k8s.pod.name",
+    "service.instance.id",
+    "host.name",
+    "k8s.pod.",
+    "k8s.node.",
+    "container.",
+    "host.",
+    "server.",
+    "http.host",
+    "net.",
+    "network.",
+    "process.",
+    "os.",
+    "telemetry.",
+    "url.",
+    "http.url",
+];

@@ -1,9 +1,13 @@
 //! What a span means, by the old and the current semantic conventions of OpenTelemetry; see README.md.
 
 pub mod bookkeeping;
+pub mod call;
+pub mod cases;
 pub mod error;
 pub mod keys;
 mod peer;
+mod purpose;
+pub mod request;
 mod status;
 #[cfg(test)]
 mod typescript;
@@ -13,10 +17,11 @@ pub use peer::{
     PEER_NAME, SERVICE_GRAPH_DATABASE, SERVICE_GRAPH_DATABASE_ADDRESS, SERVICE_GRAPH_PEER,
     is_ambiguous_name, url_host, url_port, url_without_secrets,
 };
+pub use purpose::SpanPurpose;
 pub use status::{Overload, overload_condition, overloads, restates_failure};
 pub use waits::{
-    CONNECT_NAMES, LONG_POLLED_SYSTEMS, POOL_WAIT_PATTERNS, has_queue_time, is_connect_name,
-    is_poll_name, is_pool_wait_name, is_settle_name, may_receive_from,
+    CONNECT_NAMES, LONG_POLL_SUFFIXES, LONG_POLLED_SYSTEMS, POOL_WAIT_PATTERNS, has_queue_time,
+    is_connect_name, may_receive_from,
 };
 
 /// The values of [`keys::MESSAGING_OPERATION`] of a span that fetches messages, as opposed to one that processes them.
@@ -34,6 +39,16 @@ pub mod kind {
     pub const CLIENT: u8 = 3;
     pub const PRODUCER: u8 = 4;
     pub const CONSUMER: u8 = 5;
+
+    /// The words of TraceQL, by number.
+    pub const NAMES: [&str; 6] = [
+        "unspecified",
+        "internal",
+        "server",
+        "client",
+        "producer",
+        "consumer",
+    ];
 }
 
 /// Returns whether a service answers a call, takes a message or runs a job in this span. A database command without a parent,

@@ -2,9 +2,10 @@
 
 use crate::bookkeeping::BOOKKEEPING_NAMES;
 use crate::keys::*;
+use crate::request::ROUTELESS_NAMES;
 use crate::{
-    CONNECT_NAMES, POOL_WAIT_PATTERNS, RECEIVE_OPERATIONS, RESPONSE_WRITER_ATTRIBUTE,
-    RESPONSE_WRITER_NAMES, is_request, kind,
+    CONNECT_NAMES, LONG_POLL_SUFFIXES, POOL_WAIT_PATTERNS, RECEIVE_OPERATIONS,
+    RESPONSE_WRITER_ATTRIBUTE, RESPONSE_WRITER_NAMES, is_request, kind,
 };
 
 const TABLE: &str = concat!(
@@ -21,17 +22,10 @@ macro_rules! exports {
 
 #[test]
 fn the_explorer_has_the_same_table() {
-    let kinds = [
-        ("internal", kind::INTERNAL),
-        ("server", kind::SERVER),
-        ("client", kind::CLIENT),
-        ("producer", kind::PRODUCER),
-        ("consumer", kind::CONSUMER),
-    ];
-    let handlers = kinds
-        .into_iter()
-        .filter(|kind| is_request(kind.1, false, false));
-    let handlers: Vec<_> = handlers.map(|kind| kind.0).collect();
+    let handlers = (0..)
+        .zip(kind::NAMES)
+        .filter(|kind| is_request(kind.0, false, false));
+    let handlers: Vec<_> = handlers.map(|kind| kind.1).collect();
     let lists = exports!(
         CALLEE,
         HOST,
@@ -55,7 +49,9 @@ fn the_explorer_has_the_same_table() {
         RESPONSE_WRITER_NAMES,
         RESPONSE_WRITER_ATTRIBUTE,
         CONNECT_NAMES,
-        POOL_WAIT_PATTERNS
+        POOL_WAIT_PATTERNS,
+        LONG_POLL_SUFFIXES,
+        ROUTELESS_NAMES
     );
     let table = format!(
         "// Generated from core/semconv by `{REGENERATE}`.\n{lists}export const REQUEST_KINDS: string[] = {handlers:?}\n"

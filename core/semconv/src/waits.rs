@@ -55,16 +55,19 @@ const BLOCKING_COMMANDS: [&str; 10] = [
     "XREADGROUP",
 ];
 /// How the names of other such spans end.
-const POLL_SUFFIXES: [&str; 9] = [
+const POLL_SUFFIXES: [&str; 5] = [
     " receive",
     "ReceiveMessage",
     "receiveMessages",
     "Receiver.Receive",
+    " recv",
+];
+/// How the names of calls end that a server answers when it has a message. Its span is a poll too.
+pub const LONG_POLL_SUFFIXES: [&str; 4] = [
     "Subscriber/Pull",
     "Subscriber/StreamingPull",
     "PollActivityTaskQueue",
     "PollWorkflowTaskQueue",
-    " recv",
 ];
 
 /// The values of `messaging.system` whose `receive` span is a consumer, but has only the SDK's own request below it.
@@ -95,12 +98,12 @@ fn matches_any(patterns: &[&str], name: &str) -> bool {
 }
 
 /// Returns whether a span's name matches one of [`POOL_WAIT_PATTERNS`].
-pub fn is_pool_wait_name(name: &str) -> bool {
+pub(crate) fn is_pool_wait_name(name: &str) -> bool {
     matches_any(&POOL_WAIT_PATTERNS, name)
 }
 
 /// Returns whether the name of a client or consumer span says that it fetches messages, as `receive orders` and `BRPOP` do.
-pub fn is_poll_name(name: &str) -> bool {
+pub(crate) fn is_poll_name(name: &str) -> bool {
     let first = name.split(' ').next().unwrap_or_default();
     let command = first.rsplit(['.', '-']).next().unwrap_or_default();
     // Older conventions put the operation last, after a queue that may have any name.
@@ -109,10 +112,16 @@ pub fn is_poll_name(name: &str) -> bool {
             .iter()
             .any(|known| command.eq_ignore_ascii_case(known))
         || POLL_SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
+        || is_long_poll_name(name)
+}
+
+/// Returns whether a span's name ends with one of [`LONG_POLL_SUFFIXES`].
+pub(crate) fn is_long_poll_name(name: &str) -> bool {
+    LONG_POLL_SUFFIXES.iter().any(|end| name.ends_with(end))
 }
 
 /// Returns whether the name of a client span says that it settles a message, as `ack orders`, `basic.ack` and `orders settle` do.
-pub fn is_settle_name(name: &str) -> bool {
+pub(crate) fn is_settle_name(name: &str) -> bool {
     let mut words = name.split(' ');
     let command = words.next().and_then(|first| first.rsplit('.').next());
     [command, words.next_back()]

@@ -12,8 +12,8 @@ use super::lookup::BlockLookup;
 use super::question::Question;
 use super::source::Source;
 
-/// What this release can answer. A peer announces its level, and gets no request of a higher one. Releases 0.2 to 0.4 have levels 0 to 2.
-pub const PROTOCOL_LEVEL: u32 = 3;
+/// What this release can answer. A peer announces its level, and gets no request of a higher one. Releases 0.2 to 0.5 have levels 0 to 3.
+pub const PROTOCOL_LEVEL: u32 = 4;
 
 /// A question to a querier, or to a live store that has the live data which it names.
 #[derive(Clone, Debug)]
@@ -97,7 +97,8 @@ impl Request {
             && let Question::Causes(causes) = &job.question
         {
             match causes.dialect {
-                SummaryDialect::Current => return 3,
+                SummaryDialect::Current => return 4,
+                SummaryDialect::Release05 => return 3,
                 SummaryDialect::Release04 => return 2,
                 SummaryDialect::Release03 => {}
             }

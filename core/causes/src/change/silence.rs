@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use vivace_semconv::request::is_routeless_name;
 use vivace_sort::ColdSort;
 
 use super::rises::Rise;
@@ -32,15 +33,25 @@ pub(super) fn signs(timeline: &Timeline, coverage: Coverage, data: Period) -> Ve
         let cells = of_kind.map(|(_, cells)| cells);
         cells.max_by_key(|cells| (cells.last().map(is_recent), cells.len()))
     });
+    // The requests of an endpoint behind a proxy go on as those that reach no route.
+    let of_proxies = timeline
+        .series
+        .keys()
+        .filter(|(own, root)| own != root && is_routeless_name(&own.name));
+    let unreached = BTreeMap::from_iter(
+        of_proxies.filter_map(|(own, endpoint)| Some((endpoint, timeline.requests(own)?))),
+    );
     // A service that has renamed its operations is not silent, but one of its consumers can stop alone.
     let mut all: BTreeMap<(&str, Option<&str>), Handlers<'_>> = BTreeMap::new();
     let handlers = (timeline.series.iter()).filter(|one| matches!(one.0.0.kind, SERVER | CONSUMER));
     for ((operation, root), cells) in handlers {
         let is_consumer = operation.kind == CONSUMER;
-        let of_root = timeline.series.get(&(root.clone(), root.clone()));
+        let of_root = timeline.requests(root);
         let sources = match (of_root.filter(|_| operation != root), is_consumer) {
             (None, true) => sent,
-            (None, false) => called.filter(|_| of_root.is_none()),
+            (None, false) => called
+                .filter(|_| of_root.is_none())
+                .or(unreached.get(root).copied()),
             (of_root, _) => of_root,
         };
         let handlers = all

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use vivace_semconv::bookkeeping::BOOKKEEPING_NAMES;
+
 use super::{Delay, Evidence, Measure};
 use crate::sides::Sides;
 use crate::statistics::{Sample, difference_of_counts};
@@ -35,7 +37,9 @@ pub(super) fn test<'s>(compared: &Compared<'s>) -> Vec<Evidence<'s>> {
             parent.lost_time += lost * baseline.mean_time();
         }
     }
-    Vec::from_iter(by_key(&compared.calls).filter_map(|rows| calls(compared, rows, &spans)))
+    let is_call = |child: &Operation| !BOOKKEEPING_NAMES.contains(&&*child.name);
+    let links = by_key(&compared.calls).filter(|rows| is_call(&rows[0].key.child));
+    Vec::from_iter(links.filter_map(|rows| calls(compared, rows, &spans)))
 }
 
 /// Calls count only as far as they outgrow those of their parent, so an N+1 is found where it begins, and not in all spans below.

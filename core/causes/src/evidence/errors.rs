@@ -9,8 +9,8 @@ use crate::limits::MIN_TRACES;
 use crate::sides::Sides;
 use crate::statistics::{Events, Significance};
 use crate::strata::{Compared, TimingRow, by_key, sum_of};
-use crate::summary::{CLIENT, Group, Role};
-use crate::sums::{Sum, Timing, Weights, ratio};
+use crate::summary::{Group, Role, THROTTLED};
+use crate::sums::{Sum, Timing, Weights, ratio, sums};
 use crate::thresholds::*;
 
 pub(super) fn test<'s>(compared: &Compared<'s>) -> Vec<Evidence<'s>> {
@@ -50,19 +50,13 @@ fn of_operation<'s>(
     }
 }
 
-/// The weights of some traces, and how much of them has failed.
-#[derive(Clone, Copy, Default)]
-struct Failures {
-    weights: Weights,
-    failed: u128,
-    failed_squares: u128,
-}
-
-impl Sum for Failures {
-    fn add(&mut self, other: &Self) {
-        self.weights.add(&other.weights);
-        self.failed.add(&other.failed);
-        self.failed_squares.add(&other.failed_squares);
+sums! {
+    /// The weights of some traces, and how much of them has failed.
+    #[derive(Copy)]
+    Failures {
+        weights: Weights,
+        failed: u128,
+        failed_squares: u128,
     }
 }
 
@@ -115,7 +109,7 @@ fn origin<'s>(rows: &[&TimingRow<'s>], is_new: bool) -> Option<Origin<'s>> {
     let share = |own: Failures, all: Failures| ratio(own.weights.sum, all.weights.sum);
     let gain = |own: Sides<Failures>| own.zip(all, share).growth();
     let is_unanswered = group.role != Role::Call
-        && group.operation.kind == CLIENT
+        && !group.is(THROTTLED)
         && gain(own) >= rise / 2.0
         && gain(own) * weight >= own.observed.weights.sum as f64 / 2.0;
     let lost_callee = groups()

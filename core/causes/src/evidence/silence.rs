@@ -42,7 +42,7 @@ impl<'s> Caller<'s> {
     fn add_spans(&mut self, group: &'s Group, spans: Sides<Option<&Timing>>) {
         match group.role {
             Role::Scheduled => self.scheduled += weights(spans),
-            _ => (self.spans).add(&spans.map(|side| side.cloned().unwrap_or_default())),
+            _ => (self.spans).add(&spans.get(Timing::clone)),
         }
         if spans.observed.is_some() && matches!(group.role, Role::Own | Role::External) {
             self.peers.push(group.called());
@@ -64,7 +64,7 @@ impl<'s> Caller<'s> {
 }
 
 fn weights(spans: Sides<Option<&Timing>>) -> Sides<f64> {
-    spans.map(|side| side.map_or(0.0, |timing| timing.totals.calls as f64))
+    spans.get(|timing| timing.totals.calls as f64)
 }
 
 /// Returns the callers that something has answered.
@@ -81,9 +81,8 @@ fn callers(summaries: Sides<&Summary>) -> BTreeMap<CallerKey<'_>, Caller<'_>> {
         if let (Some(parent), SERVER | CONSUMER) = (&link.parent, link.child.kind)
             && matches!(parent.kind, CLIENT | PRODUCER)
         {
-            let answers = calls.map(|side| side.map_or(0.0, |calls| calls.calls as f64));
             let caller = callers.entry((parent, Some(&stratum.root))).or_default();
-            caller.add_answers(&link.child, answers);
+            caller.add_answers(&link.child, calls.get(|side| side.calls as f64));
         }
     }
     let timings = Table::pair_in_order(summaries.map(|side| &side.timings));
@@ -119,7 +118,7 @@ struct Traffic<'s> {
 impl<'s> Traffic<'s> {
     fn add(&mut self, summaries: Sides<&'s Summary>) {
         for (stratum, sides) in Table::pair(summaries.map(|side| &side.requests)) {
-            let weights = sides.map(|side| side.map_or(0.0, |own| own.weights.sum as f64));
+            let weights = sides.get(|own| own.weights.sum as f64);
             for root in [None, Some(&stratum.root)] {
                 *self.requests.entry(root).or_default() += weights;
             }

@@ -1,8 +1,8 @@
 //! Relates the spans that open a connection, or wait for one, to the call that needs it.
 
-use super::waits::{SpanPurpose, ancestors, is_http};
-use super::{Name, Parent, Recorder, Span};
-use crate::children::parent_of;
+use super::waits::is_http;
+use super::{Name, Parent, Recorder, Span, SpanPurpose};
+use crate::children::{ancestors, parent_of};
 use crate::summary::{CLIENT, CONSUMER, INTERNAL, PRODUCER, SERVER, SummaryDialect};
 
 /// The orphans of one trace for which a call is searched, at most.
@@ -44,8 +44,7 @@ impl Recorder {
     pub(super) fn waits_for_pool(&self, spans: &[Span], at: usize) -> bool {
         let is_wait = |at: usize| self.purpose(&spans[at]) == SpanPurpose::PoolWait;
         is_wait(at)
-            && !(SpanPurpose::among(&self.purposes, &spans[at])
-                == Some(SpanPurpose::PoolWaitOrConnect)
+            && !(spans[at].purpose(&self.purposes) == SpanPurpose::PoolWaitOrConnect
                 && parent_of(spans, at).is_some_and(is_wait))
     }
 
@@ -78,10 +77,10 @@ impl Recorder {
         for (span, node) in spans.iter().zip(&mut self.nodes) {
             if span.kind == CLIENT && node.awaited > 0 && node.callee.is_none() {
                 has_doubt = true;
-                node.wraps_call = self.dialect != SummaryDialect::Current;
+                node.wraps_call = self.dialect < SummaryDialect::Release05;
             }
         }
-        if !has_doubt || self.dialect != SummaryDialect::Current {
+        if !has_doubt || self.dialect < SummaryDialect::Release05 {
             return;
         }
         let is_step = |recorder: &Self, at: usize| {
@@ -99,6 +98,7 @@ impl Recorder {
             let mut below = at;
             // A call that starts after the end of its parent has only inherited its context.
             while is_call
+                && !self.nodes[below].is_left_out
                 && !is_step(self, below)
                 && let Some(above) = parent_of(spans, below)
                 && spans[below].kind != CONSUMER
@@ -141,8 +141,8 @@ impl Recorder {
     /// Returns whether the error and the time of a span that opens a connection belong to this parent.
     fn takes_over_connects(&self, parent: &Span) -> bool {
         let is_pool = matches!(
-            SpanPurpose::among(&self.purposes, parent),
-            Some(SpanPurpose::PoolWait | SpanPurpose::PoolWaitOrConnect)
+            parent.purpose(&self.purposes),
+            SpanPurpose::PoolWait | SpanPurpose::PoolWaitOrConnect
         );
         match self.purpose(parent) {
             SpanPurpose::Connect if !is_pool || parent.peer != Name::default() => true,

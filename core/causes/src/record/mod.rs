@@ -1,6 +1,7 @@
 //! Turns whole traces into a summary.
 
 mod connections;
+mod endpoint;
 mod names;
 mod rows;
 mod span;
@@ -12,16 +13,16 @@ use std::sync::Arc;
 
 use foldhash::HashMap;
 use vivace_model::TraceId;
+use vivace_semconv::SpanPurpose;
 
 use self::rows::Rows;
 pub use self::span::{INSTANCE_ATTRIBUTE, Name, PLACE_ATTRIBUTES, Parent, Place, Span};
 use self::timeline::OpenTimeline;
 use self::waits::QueueWait;
-pub(crate) use self::waits::SpanPurpose;
 use crate::attributes::Profiles;
 use crate::beside::Beside;
 use crate::children::{Children, Node};
-use crate::database::{mark_duplicate_queries, root_operation};
+use crate::database::mark_duplicate_queries;
 use crate::limits::{OPEN_ROWS, TRACE_SPANS, WEIGHT};
 use crate::sample::sample_order;
 use crate::summary::{
@@ -143,7 +144,7 @@ impl Recorder {
         let times = spans.iter().map(|span| span.critical_time);
         let (time, weight) = (times.fold(0, u64::saturating_add), weight_of(&spans[root]));
         let has_failed = spans[root].has_failed();
-        let key = root_operation(&spans[root], spans, self.is_waiting_root(&spans[root]));
+        let key = self.endpoint(spans, root);
         let (stratum, (requests, outcomes)) =
             self.requests.row((self.operations.row(key).0, shape));
         if weight > 0 {
@@ -174,7 +175,7 @@ impl Recorder {
             ..Node::default()
         }));
         self.mark_connects(spans);
-        self.children.examine(spans, &mut self.nodes);
+        self.children.examine(spans, &mut self.nodes, self.dialect);
         self.mark_wrappers(spans);
         mark_duplicate_queries(spans, &mut self.nodes, &mut self.database_calls);
         let all = || spans.iter().zip(&self.nodes);
@@ -243,7 +244,7 @@ impl Recorder {
             self.add_time((group, stratum), span, time, false);
         }
         let wait = QueueWait::before(spans, at, self.dialect, &self.purposes);
-        let is_current = self.dialect == SummaryDialect::Current;
+        let is_since_05 = self.dialect >= SummaryDialect::Release05;
         let begins_trace =
             span.kind == CONSUMER && (is_root || self.follows_unnamed_poll(spans, at));
         let mut observe = |role: Role, peer: Name, time: u64, has_failed: bool| {
@@ -251,7 +252,7 @@ impl Recorder {
             self.add_time((group, stratum), span, time, has_failed);
         };
         // A message that is delivered again has not waited for its turn.
-        if node.is_retry && is_current {
+        if node.is_retry && is_since_05 {
             observe(Role::Backoff, peer, node.pause, false);
         } else if let Some(wait) = wait {
             observe(wait.role, wait.queue, wait.nanos, false);
@@ -259,7 +260,7 @@ impl Recorder {
         if span.is_scheduled && span.kind == PRODUCER {
             observe(Role::Scheduled, Name::default(), 0, false);
         }
-        if is_current && (is_root || span.kind == CONSUMER) {
+        if is_since_05 && (is_root || span.kind == CONSUMER) {
             // A consumer that begins its own trace is matched with its producers by the queue.
             let queue = if begins_trace {
                 span.peer
@@ -273,7 +274,7 @@ impl Recorder {
     fn observe(&mut self, spans: &[Span], at: usize, stratum: u32, is_root: bool) {
         let (span, node) = (&spans[at], self.nodes[at]);
         let weight = weight_of(span);
-        if weight == 0 || node.is_duplicate {
+        if weight == 0 || node.is_left_out {
             return;
         }
         let (role, peer, time) = self.role_of(spans, at);
@@ -297,7 +298,7 @@ impl Recorder {
         {
             let beside = self.beside.time(above, span).min(time);
             timing.beside_calls.add(&product(weight, beside));
-        } else if node.detached > 0 && self.dialect == SummaryDialect::Current {
+        } else if node.detached > 0 && self.dialect >= SummaryDialect::Release05 {
             (timing.beside_calls).add(&product(weight, node.detached.min(time)));
         }
 
@@ -404,11 +405,7 @@ impl Recorder {
 
     /// Moves the rows into the summary, with names in place of numbers.
     fn flush(&mut self) {
-        let names = &self.names;
-        let text = |name: Name| {
-            let known = names.get((name.0 as usize).wrapping_sub(1));
-            Box::<str>::from(known.map_or("", |text| &**text))
-        };
+        let text = |name: Name| Box::<str>::from(name.among(&self.names).map_or("", |text| text));
         let operations = std::mem::take(&mut self.operations).rows;
         let operation = |number: u32| {
             let (service, name, kind) = operations[number as usize].0;

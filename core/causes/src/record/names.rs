@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use super::waits::SpanPurpose;
-use super::{INSTANCE_ATTRIBUTE, Name, Recorder};
+use super::{INSTANCE_ATTRIBUTE, Name, Recorder, SpanPurpose};
 use crate::limits::{NAME_BYTES, OPEN_ROWS};
 use crate::peers::PORT_SEPARATOR;
 
@@ -51,9 +50,7 @@ impl Recorder {
     }
 
     pub fn text(&self, name: Name) -> &str {
-        self.names
-            .get((name.0 as usize).wrapping_sub(1))
-            .map_or("", |text| text)
+        name.among(&self.names).map_or("", |text| text)
     }
 
     /// Says that no [`Name`] is in use any more. Call it between batches: it bounds the memory of names.

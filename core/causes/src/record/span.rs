@@ -1,5 +1,7 @@
 //! A span as a recorder takes it.
 
+use vivace_semconv::SpanPurpose;
+
 use crate::summary::SERVER;
 
 /// The resource attributes that findings are broken down by, coarsest first.
@@ -11,6 +13,14 @@ pub const INSTANCE_ATTRIBUTE: &str = "service.instance.id";
 /// A text of one recorder. The default is the empty one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Name(pub(super) u32);
+
+impl Name {
+    /// Returns its element of a list that has one for each name but the empty one.
+    #[inline]
+    pub(super) fn among<T>(self, all: &[T]) -> Option<&T> {
+        all.get((self.0 as usize).wrapping_sub(1))
+    }
+}
 
 /// The values of [`PLACE_ATTRIBUTES`].
 pub type Place = [Name; 3];
@@ -63,9 +73,20 @@ pub struct Span {
 }
 
 impl Span {
+    /// Returns the purpose of its name, among those of all names of a recorder.
+    #[inline]
+    pub(super) fn purpose(&self, all: &[SpanPurpose]) -> SpanPurpose {
+        *self.name.among(all).unwrap_or(&SpanPurpose::Work)
+    }
+
     #[inline]
     pub(crate) fn end(&self) -> u64 {
         self.start.saturating_add(self.duration)
+    }
+
+    #[inline]
+    pub(crate) fn times(&self) -> std::ops::Range<u64> {
+        self.start..self.end()
     }
 
     /// By convention, a server does not mark its 429 as an error.

@@ -3,9 +3,9 @@
 use foldhash::{HashMap, HashSet};
 
 use super::rows::Rows;
-use super::waits::{QueueWait, SpanPurpose};
-use super::{Name, Parent, Recorder, Span};
-use crate::database::root_operation;
+use super::waits::QueueWait;
+use super::{Name, Parent, Recorder, Span, SpanPurpose};
+use crate::children::parent_of;
 use crate::limits::{OPEN_CELLS, OPEN_ROWS};
 use crate::summary::{CONSUMER, INTERNAL, Operation, PRODUCER, SummaryDialect};
 use crate::sums::{MILLISECOND, Sum as _};
@@ -60,7 +60,7 @@ fn log_of(nanos: u64) -> u64 {
 #[inline]
 fn harm_of(dialect: SummaryDialect, weight: u64, nanos: u64, failed: u64) -> HarmSums {
     match dialect {
-        SummaryDialect::Current => HarmSums {
+        SummaryDialect::Release05 | SummaryDialect::Current => HarmSums {
             micros: weight.saturating_mul(nanos / 1000),
             longest_millis: (nanos / 1_000_000).try_into().unwrap_or(u32::MAX),
             failed_requests: failed as u32,
@@ -105,10 +105,7 @@ impl OpenTimeline {
     /// Tells the ancestors of a span that is not internal of its failure and its time.
     #[inline]
     fn pass_up(&mut self, spans: &[Span], at: usize) {
-        let parent = |at: &usize| match spans[*at].parent {
-            Parent::At(above) if (above as usize) < spans.len() => Some(above as usize),
-            _ => None,
-        };
+        let parent = |at: &usize| parent_of(spans, *at);
         let (span, ancestors) = (&spans[at], || std::iter::successors(parent(&at), parent));
         if span.is_error {
             ancestors().find(|above| std::mem::replace(&mut self.below[*above].has_failed, true));
@@ -191,7 +188,9 @@ impl Recorder {
 
     fn version_period(&self, second: u64) -> u8 {
         match self.dialect {
-            SummaryDialect::Current => (second >> self.summary.timeline.version_shift()) as u8,
+            SummaryDialect::Release05 | SummaryDialect::Current => {
+                (second >> self.summary.timeline.version_shift()) as u8
+            }
             SummaryDialect::Release03 | SummaryDialect::Release04 => 0,
         }
     }
@@ -226,22 +225,23 @@ impl Recorder {
     }
 
     fn add_spans_to_timeline(&mut self, second: u64, spans: &[Span]) {
-        let order = |span: &&Span| {
+        let order = |(_, span): &(usize, &Span)| {
             let has_parent = span.parent != Parent::Root;
             (has_parent, span.start, !span.duration, span.id, span.kind)
         };
-        let Some(root) = spans.iter().min_by_key(order) else {
+        let Some((root_at, root)) = spans.iter().enumerate().min_by_key(order) else {
             return;
         };
         let has_failed_consumer = spans
             .iter()
             .any(|span| span.is_error && span.kind == CONSUMER);
-        let may_have_redeliveries = has_failed_consumer && self.dialect == SummaryDialect::Current;
+        let may_have_redeliveries =
+            has_failed_consumer && self.dialect >= SummaryDialect::Release05;
         if may_have_redeliveries {
             self.link(spans);
         }
         let has_failed_request = root.is_error || has_failed_consumer;
-        let (period, is_waiting) = (self.version_period(second), self.is_waiting_root(root));
+        let (period, endpoint) = (self.version_period(second), self.endpoint(spans, root_at));
         let open = &mut self.timeline;
         let mut number =
             |span: &Span, kind: u8| self.operations.row((span.service, span.name, kind)).0;
@@ -268,10 +268,7 @@ impl Recorder {
             open.note_version(span, second, period);
         }
         // A missing child would look like own time.
-        let is_whole = spans.iter().all(|span| {
-            span.id == root.id
-                || matches!(span.parent, Parent::At(above) if (above as usize) < spans.len())
-        });
+        let is_whole = (0..spans.len()).all(|at| at == root_at || parent_of(spans, at).is_some());
         for (at, (span, below)) in spans.iter().zip(&open.below).enumerate() {
             if let Some((sum, start, end)) = below.calls.filter(|_| is_whole && span.weight > 0.0) {
                 let own = span.duration.saturating_sub(sum.min(end - start));
@@ -280,8 +277,7 @@ impl Recorder {
         }
         let mut observed = std::mem::take(&mut open.spans);
         observed.sort_unstable_by_key(|span| span.0);
-        let root = root_operation(root, spans, is_waiting);
-        let root = self.operations.row(root).0;
+        let root = self.operations.row(endpoint).0;
         let interval = second >> self.summary.timeline.shift();
         for same in observed.chunk_by(|a, b| a.0 == b.0) {
             let (mut weight, mut log, mut failed, mut time) = (0, 0, 0, 0_u64);

@@ -1,12 +1,9 @@
-//! Tells waiting from work: what the name of a span means, messages in queues, and idle polls.
+//! Tells waiting from work: what a span does, messages in queues, and idle polls.
 
-use vivace_semconv::{
-    has_queue_time, is_connect_name, is_poll_name, is_pool_wait_name, is_settle_name,
-    may_receive_from,
-};
+use vivace_semconv::{SpanPurpose, has_queue_time, may_receive_from};
 
 use super::{Name, Parent, Recorder, Span};
-use crate::children::parent_of;
+use crate::children::{ancestors, parent_of};
 use crate::summary::{CLIENT, CONSUMER, INTERNAL, PRODUCER, Role, SERVER, SummaryDialect};
 
 const MILLISECOND: u64 = 1_000_000;
@@ -15,41 +12,6 @@ const MINUTE: u64 = 60_000 * MILLISECOND;
 const SCHEDULE_PRECISION: u64 = 1500 * MILLISECOND;
 /// A wait for a connection that fails sooner is no timeout of the pool: the peer has refused.
 const LEAST_POOL_TIMEOUT: u64 = 100 * MILLISECOND;
-/// Ancestors of a span that are searched for a poll or a request.
-const POLL_DEPTH: usize = 16;
-
-/// What the name of a span says that it does.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum SpanPurpose {
-    Work,
-    Poll,
-    PoolWait,
-    Connect,
-    /// A plain `connect`, which is a pool's only in the instrumentation of databases. [`Recorder::purpose`] decides.
-    PoolWaitOrConnect,
-    Settle,
-}
-
-impl SpanPurpose {
-    pub fn of_name(name: &str) -> Self {
-        match name {
-            "connect" => Self::PoolWaitOrConnect,
-            _ if is_poll_name(name) => Self::Poll,
-            _ if is_pool_wait_name(name) => Self::PoolWait,
-            _ if is_connect_name(name) => Self::Connect,
-            _ if is_settle_name(name) => Self::Settle,
-            _ => Self::Work,
-        }
-    }
-
-    /// Returns the purpose of a span's name, among those of all names of a recorder.
-    #[inline]
-    pub fn among(purposes: &[Self], span: &Span) -> Option<Self> {
-        purposes
-            .get((span.name.0 as usize).wrapping_sub(1))
-            .copied()
-    }
-}
 
 /// The time between the sending of a message and its arrival.
 pub(super) struct QueueWait {
@@ -69,8 +31,7 @@ impl QueueWait {
     ) -> Option<Self> {
         let (span, sender) = (&spans[at], &spans[parent_of(spans, at)?]);
         if !may_receive_from(sender.kind, span.kind)
-            || span.kind == CLIENT
-                && SpanPurpose::among(purposes, span) == Some(SpanPurpose::Settle)
+            || span.kind == CLIENT && span.purpose(purposes) == SpanPurpose::Settle
         {
             return None;
         }
@@ -79,13 +40,13 @@ impl QueueWait {
             SummaryDialect::Release03 => false,
             SummaryDialect::Release04 => (sender.kind, span.kind) == (PRODUCER, CONSUMER),
             // Messages that arrive before their sender ends are the baseline of those that wait.
-            SummaryDialect::Current => {
+            SummaryDialect::Release05 | SummaryDialect::Current => {
                 span.kind == CONSUMER
                     || span.service != sender.service
                     || has_queue_time(sender.kind, span.kind, nanos > 0)
             }
         };
-        let is_round = dialect == SummaryDialect::Current
+        let is_round = dialect >= SummaryDialect::Release05
             && !(span.has_partition || sender.has_partition)
             && nanos > MINUTE / 2
             && (nanos % MINUTE).min(MINUTE - nanos % MINUTE)
@@ -117,32 +78,32 @@ pub(super) fn is_http(name: &str) -> bool {
         .is_some_and(|word| word.eq_ignore_ascii_case("http"))
 }
 
-pub(super) fn ancestors(spans: &[Span], at: usize) -> impl Iterator<Item = usize> {
-    std::iter::successors(parent_of(spans, at), |at| parent_of(spans, *at)).take(POLL_DEPTH)
-}
-
 impl Recorder {
     #[inline]
     pub(super) fn purpose(&self, span: &Span) -> SpanPurpose {
-        match (SpanPurpose::among(&self.purposes, span), span.kind) {
-            _ if self.dialect != SummaryDialect::Current => SpanPurpose::Work,
-            (_, INTERNAL | CLIENT | CONSUMER) if span.is_receive => SpanPurpose::Poll,
-            (Some(SpanPurpose::Poll), CLIENT | CONSUMER) => SpanPurpose::Poll,
-            (None | Some(SpanPurpose::Poll | SpanPurpose::Settle), _)
-            | (_, SERVER | PRODUCER | CONSUMER) => SpanPurpose::Work,
-            (Some(SpanPurpose::PoolWaitOrConnect), _) if span.database == Name::default() => {
-                SpanPurpose::Connect
-            }
-            (Some(SpanPurpose::PoolWait | SpanPurpose::PoolWaitOrConnect), _) => {
+        use SpanPurpose::*;
+        let is_current = self.dialect == SummaryDialect::Current;
+        match (span.purpose(&self.purposes), span.kind) {
+            _ if self.dialect < SummaryDialect::Release05 => Work,
+            (_, INTERNAL | CLIENT | CONSUMER) if span.is_receive => Poll,
+            (Work, _) => Work,
+            (Poll | LongPoll, CLIENT | CONSUMER) => Poll,
+            (LongPoll, SERVER) if is_current => Poll,
+            (_, SERVER | PRODUCER | CONSUMER) => Work,
+            (Bookkeeping, _) if is_current => Bookkeeping,
+            (Connect, _) => Connect,
+            (PoolWaitOrConnect, _) if span.database == Name::default() => Connect,
+            (PoolWait | PoolWaitOrConnect, _) => {
                 // An HTTP client opens another connection rather than wait until a timeout.
                 let has_failed_to_connect = span.is_error
                     && (span.duration < LEAST_POOL_TIMEOUT || is_http(self.text(span.name)));
-                match has_failed_to_connect {
-                    true => SpanPurpose::Connect,
-                    false => SpanPurpose::PoolWait,
+                if has_failed_to_connect {
+                    Connect
+                } else {
+                    PoolWait
                 }
             }
-            (Some(purpose), _) => purpose,
+            _ => Work,
         }
     }
 
@@ -157,21 +118,14 @@ impl Recorder {
             })
     }
 
-    /// Returns whether a root, in the spans that [`Self::without_idle_time`] gives, serves nobody.
-    pub(super) fn is_waiting_root(&self, root: &Span) -> bool {
-        match self.purpose(root) {
-            SpanPurpose::Work | SpanPurpose::Settle => false,
-            SpanPurpose::Poll => root.duration == 0,
-            SpanPurpose::PoolWait | SpanPurpose::Connect | SpanPurpose::PoolWaitOrConnect => true,
-        }
-    }
-
     /// Returns whether a span waits for a message, and nobody waits for the span. It needs the nodes of the trace.
     fn is_idle_poll(&self, spans: &[Span], at: usize) -> bool {
         let span = &spans[at];
         // Some consumers process their message in the span that receives it.
         if self.purpose(span) != SpanPurpose::Poll
-            || span.kind != CLIENT && !span.only_fetches && self.nodes[at].awaited > 0
+            || !matches!(span.kind, CLIENT | SERVER)
+                && !span.only_fetches
+                && self.nodes[at].awaited > 0
         {
             return false;
         }
@@ -192,9 +146,10 @@ impl Recorder {
     ) {
         let mut copy = std::mem::take(&mut self.without_polls);
         copy.clear();
-        if spans.iter().any(|span| {
-            (span.kind >= CLIENT || span.is_receive) && self.purpose(span) == SpanPurpose::Poll
-        }) {
+        if spans
+            .iter()
+            .any(|span| self.purpose(span) == SpanPurpose::Poll)
+        {
             copy.extend(spans);
             self.shorten_idle_polls(spans, &mut copy);
         }

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use vivace_semconv::is_connect_name;
+use vivace_semconv::{SpanPurpose, is_connect_name};
 
 use crate::evidence::{Evidence, Findings, Measure};
-use crate::record::SpanPurpose;
 use crate::strata::{Compared, rows_with};
 use crate::summary::Role;
 use crate::sums::Timing;

@@ -40,11 +40,14 @@ pub(crate) const PEERS: Stage<fn(&mut Peers<'_>) -> bool> = &[
     ("scheduled_messages", peers::drop_scheduled_messages),
     ("round_waits", peers::drop_round_waits),
     ("shared_database", peers::blame_shared_databases),
+    ("working_handler", peers::keep_work_of_handlers),
     ("many_peers", peers::join_many_peers),
+    ("unreached_endpoints", strata::join_unreached_endpoints),
 ];
 pub(crate) const STRATA: Stage<fn(&mut Strata<'_>) -> bool> = &[
     ("lone_commands", strata::drop_lone_commands),
     ("idle_polls", strata::drop_idle_polls),
+    ("long_roots", strata::drop_long_roots),
     ("incomplete_traces", strata::drop_incomplete_traces),
 ];
 pub(crate) const POOLING: Stage<fn(&mut Pooling<'_, '_>) -> bool> = &[

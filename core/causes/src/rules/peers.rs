@@ -2,10 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use vivace_semconv::request::is_routeless_name;
+
 use super::change_each;
 use crate::peers::Peers;
 use crate::sides::Sides;
-use crate::summary::{Group, Operation, PRODUCER, Role};
+use crate::summary::{CLIENT, Group, Operation, PRODUCER, Role};
 use crate::sums::{Sum as _, Totals, ratio};
 use crate::thresholds::*;
 
@@ -71,6 +73,19 @@ pub fn blame_shared_databases(peers: &mut Peers<'_>) -> bool {
     })
 }
 
+/// A caller without a client span has its own work in the gap. That is self time, unless it only passes requests on as a proxy does.
+pub fn keep_work_of_handlers(peers: &mut Peers<'_>) -> bool {
+    let calls = peers.spans.iter().zip(peers.replacements.values_mut());
+    let working = calls.filter(|((own, Sides { baseline, .. }), _)| {
+        let only_relays = is_routeless_name(&own.operation.name)
+            || baseline.calls > 0 && baseline.mean_time() < RELAY_TIME;
+        own.role.has_callee() && own.operation.kind != CLIENT && !only_relays
+    });
+    change_each(working.filter_map(|(_, group)| group.as_mut()), |group| {
+        (group.role, group.peer) = (Role::Own, Box::default())
+    })
+}
+
 /// Each of many peers, such as a database for each customer, has too few calls for a test, and would be an arbitrary cause.
 pub fn join_many_peers(peers: &mut Peers<'_>) -> bool {
     let mut consumers: BTreeMap<(&str, &str), usize> = BTreeMap::new();
@@ -80,7 +95,9 @@ pub fn join_many_peers(peers: &mut Peers<'_>) -> bool {
     }
     let mut operations: BTreeMap<(Operation, Role), Vec<_>> = BTreeMap::new();
     for (spans, group) in peers.spans.values().zip(peers.replacements.values_mut()) {
-        let has_peer = |group: &&mut Group| !group.peer.is_empty() && group.role != Role::Request;
+        let has_peer = |group: &&mut Group| {
+            !group.peer.is_empty() && group.role != Role::Request && !group.role.has_callee()
+        };
         let Some(group) = group.as_mut().filter(has_peer) else {
             continue;
         };

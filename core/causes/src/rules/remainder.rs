@@ -3,6 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use vivace_semconv::request::is_routeless_name;
+
 use super::change_each;
 use crate::evidence::{Evidence, Findings, SpanTime, TimeBasis};
 use crate::sides::Sides;
@@ -79,7 +81,9 @@ fn spent_in<'s>(
     let mut growths: BTreeMap<&Group, f64> = BTreeMap::new();
     for request in strata.iter().filter(|row| row.sides.both().is_some()) {
         // What a consumer below a producer does is off the critical path of the trace.
-        let is_root = compared.strata[request.stratum].root == request.key.operation;
+        let handler = &request.key.operation;
+        let is_root =
+            compared.strata[request.stratum].root == *handler || is_routeless_name(&handler.name);
         let requests = request.get(|side| side.totals.calls);
         let more_requests = ratio(requests.observed, requests.baseline);
         for row in &by_stratum[request.stratum] {

@@ -25,7 +25,7 @@ pub fn add_failure_only_spans(search: &mut OperationSearch<'_, '_>) -> bool {
         return false;
     }
     let of_roots = Vec::from_iter(search.series.iter().filter_map(|((_, root), own)| {
-        let requests = search.timeline.series.get(&(root.clone(), root.clone()));
+        let requests = search.timeline.requests(root);
         let mut cells = requests.filter(|_| operation != root)?.clone();
         for (interval, requests) in &mut cells {
             let found = own.binary_search_by_key(interval, |cell| cell.0);

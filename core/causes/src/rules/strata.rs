@@ -1,15 +1,43 @@
 //! Rules for which traces are compared, and with which.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+
+use vivace_semconv::request::is_routeless_name;
 
 use super::change_each;
 use crate::database::{ServicesWithRequests, is_lone_command};
 use crate::limits::{MIN_TRACES, OLD_NAMES};
+use crate::peers::Peers;
 use crate::sides::Sides;
 use crate::strata::{Compared, Pooling, Strata};
-use crate::summary::{Operation, Shape, Stratum, Summary};
-use crate::sums::{Requests, Sum as _, ratio};
+use crate::summary::{Operation, Role, Shape, Stratum, Summary, Table};
+use crate::sums::{Requests, Sum as _, Weights, ratio};
 use crate::thresholds::*;
+
+/// While a service is down, requests end at its proxy, and their endpoints are not known. All of that root are compared together.
+pub fn join_unreached_endpoints(peers: &mut Peers<'_>) -> bool {
+    let mut roots: BTreeMap<&Operation, (Vec<_>, [Sides<Weights>; 2])> = BTreeMap::new();
+    for ((group, stratum), sides) in Table::pair_in_order(peers.summaries.map(|side| &side.timings))
+    {
+        if group.role == Role::Request && is_routeless_name(&group.operation.name) {
+            let (endpoints, sums) = roots.entry(&group.operation).or_default();
+            let is_reached = stratum.root != group.operation;
+            endpoints.extend(is_reached.then_some((&stratum.root, &group.operation)));
+            sums[usize::from(is_reached)].add(&sides.get(|own| own.weights));
+        }
+    }
+    for (endpoints, [unreached, reached]) in roots.into_values() {
+        let shares = unreached.zip(reached, |own, others| {
+            ratio(own.sum, own.sum.saturating_add(others.sum))
+        });
+        if unreached.observed.traces >= FEW_TRACES
+            && shares.observed > CLEAR_GROWTH * shares.baseline
+        {
+            peers.roots.extend(endpoints);
+        }
+    }
+    !peers.roots.is_empty()
+}
 
 /// A database command outside any request is compared only if its service has hardly any requests.
 pub fn drop_lone_commands(strata: &mut Strata<'_>) -> bool {
@@ -24,21 +52,41 @@ pub fn drop_lone_commands(strata: &mut Strata<'_>) -> bool {
     lone.count() > 0
 }
 
-/// Polls that take no time and hardly fail have nothing to compare, and would dilute the harm to requests, if there are any.
-pub fn drop_idle_polls(strata: &mut Strata<'_>) -> bool {
-    let observed = strata.summaries.observed;
-    let is_idle = |stratum: &Stratum, polls: &Sides<Requests>| {
-        let (traces, error_ratio) = traces_and_error_ratio(observed, stratum);
-        is_lone_command(&stratum.root)
-            && polls.iter().all(|side| side.time == 0)
-            && error_ratio * traces < FEW_TRACES as f64
-    };
-    let mut others = Sides::<Requests>::default();
-    for (_, requests) in strata.requests.iter().filter(|one| !is_idle(one.0, one.1)) {
-        others.add(requests);
+/// Drops the strata that pass a test and hardly fail, if both sides have enough other requests.
+fn drop_beside_others(
+    strata: &mut Strata<'_>,
+    test: impl Fn(&Stratum, Sides<Requests>) -> bool,
+) -> bool {
+    let (mut others, mut dropped) = (Sides::<Requests>::default(), Vec::new());
+    for (&stratum, requests) in &strata.requests {
+        let (traces, error_ratio) = traces_and_error_ratio(strata.summaries.observed, stratum);
+        match test(stratum, *requests) && error_ratio * traces < FEW_TRACES as f64 {
+            true => dropped.push(stratum),
+            false => others.add(requests),
+        }
     }
-    let idle = (strata.requests).extract_if(.., |stratum, polls| is_idle(stratum, polls));
-    others.iter().all(|side| side.weights.traces >= MIN_TRACES) && idle.count() > 0
+    others.iter().all(|side| side.weights.traces >= MIN_TRACES)
+        && change_each(dropped, |stratum| _ = strata.requests.remove(stratum))
+}
+
+/// Polls that take no time have nothing to compare, and would dilute the harm to requests.
+pub fn drop_idle_polls(strata: &mut Strata<'_>) -> bool {
+    drop_beside_others(strata, |stratum, polls| {
+        is_lone_command(&stratum.root) && polls.iter().all(|side| side.time == 0)
+    })
+}
+
+/// Of the recent roots that last for minutes, only the short ones have ended. The average request would seem to have become faster.
+pub fn drop_long_roots(strata: &mut Strata<'_>) -> bool {
+    let mut all = Sides::<Requests>::default();
+    strata.requests.values().for_each(|own| all.add(own));
+    drop_beside_others(strata, |_, own| {
+        let means = own.map(Requests::mean_time);
+        let per_request = own.zip(all, |own, all| ratio(own.time, all.weights.sum));
+        means.baseline >= LONG_ROOT
+            && means.observed < CLEAR_GROWTH * means.baseline
+            && CLEAR_GROWTH * per_request.observed < per_request.baseline
+    })
 }
 
 /// A missing child looks like self time. But where spans are always missing, they are missing on both sides.

@@ -2,6 +2,7 @@
 
 mod cases;
 mod changes;
+mod definitions;
 mod faults;
 mod hours;
 mod noisy;

@@ -1,7 +1,9 @@
 //! Traces whose shape suggests another cause than the true one.
 
 use fastrand::Rng;
-use vivace_causes::{FindingType, Parent, Recorder, Report, Span, Status, rank};
+use vivace_causes::{
+    FindingType, Parent, Profile, Recorder, Report, Span, Status, ValueScope, rank,
+};
 use vivace_model::TraceId;
 
 const INTERNAL: u8 = 1;
@@ -202,4 +204,27 @@ fn lone_database_commands_are_compared_if_their_service_has_hardly_any_requests(
         });
         assert_eq!(report.status, status, "{report:?}");
     }
+}
+
+#[test]
+fn a_finding_has_the_statement_of_its_endpoint() {
+    let mut report = compare(|trace| {
+        let millis = if trace.is_late { 200 } else { 2 };
+        let root = trace.add(0, ("web", "POST /orders", SERVER), (0, millis + 1));
+        trace.add(root, ("web", "sql.conn.query", CLIENT), (0, millis));
+    });
+    let mut recorder = Recorder::default();
+    for order in 0..30 {
+        let (endpoint, statement) = match order < 10 {
+            true => ("POST /orders", "INSERT INTO orders"),
+            false => ("GET /orders", "SELECT * FROM orders"),
+        };
+        let mut profile = Profile::new(order, true, 1.0);
+        profile.add(ValueScope::Name, b"", endpoint.as_bytes(), true);
+        profile.describe(statement, "");
+        recorder.profiles(0).add(profile);
+    }
+    report.add_attributes(&recorder.finish());
+    let statement = report.causes[0].findings[0].statement.as_deref();
+    assert_eq!(statement, Some("INSERT INTO orders"));
 }

@@ -100,8 +100,14 @@ enum QuestionForm {
         /// Boxed, because the largest variant decides the layout of all.
         options: Box<SummaryOptions>,
     },
-    /// The same in [`SummaryDialect::Current`], from protocol level 3 on.
+    /// The same in [`SummaryDialect::Release05`], from protocol level 3 on.
     SummaryWithHarm {
+        selections: Vec<(String, u64, u64)>,
+        settled: u64,
+        options: Box<SummaryOptions>,
+    },
+    /// The same in [`SummaryDialect::Current`], from protocol level 4 on.
+    SummaryByEndpoint {
         selections: Vec<(String, u64, u64)>,
         settled: u64,
         options: Box<SummaryOptions>,
@@ -232,7 +238,12 @@ impl From<&Question> for QuestionForm {
                     kind: causes.kind.clone(),
                 });
                 match (causes.dialect, &causes.kind) {
-                    (SummaryDialect::Current, _) => Self::SummaryWithHarm {
+                    (SummaryDialect::Current, _) => Self::SummaryByEndpoint {
+                        selections,
+                        settled,
+                        options,
+                    },
+                    (SummaryDialect::Release05, _) => Self::SummaryWithHarm {
                         selections,
                         settled,
                         options,
@@ -306,7 +317,9 @@ impl ArchivedQuestionForm {
         let (kind, rate) = match self {
             Self::Causes { sample_rate, .. } => (SummaryKind::Side, sample_rate),
             Self::Timeline { sample_rate, .. } => (SummaryKind::Timeline, sample_rate),
-            Self::Summary { options, .. } | Self::SummaryWithHarm { options, .. } => {
+            Self::Summary { options, .. }
+            | Self::SummaryWithHarm { options, .. }
+            | Self::SummaryByEndpoint { options, .. } => {
                 return rkyv::deserialize::<SummaryOptions, Failure>(&**options).ok();
             }
             _ => return None,
@@ -328,6 +341,11 @@ impl ArchivedQuestionForm {
                 ..
             }
             | Self::Timeline {
+                selections,
+                settled,
+                ..
+            }
+            | Self::SummaryByEndpoint {
                 selections,
                 settled,
                 ..
@@ -365,7 +383,8 @@ impl ArchivedQuestionForm {
                     sample,
                     kind,
                     dialect: match self {
-                        Self::SummaryWithHarm { .. } => SummaryDialect::Current,
+                        Self::SummaryByEndpoint { .. } => SummaryDialect::Current,
+                        Self::SummaryWithHarm { .. } => SummaryDialect::Release05,
                         Self::Summary { .. } => SummaryDialect::Release04,
                         _ => SummaryDialect::Release03,
                     },

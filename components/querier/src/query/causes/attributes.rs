@@ -1,6 +1,6 @@
 //! Reads the attributes of a sample of affected traces, and of others of their kind.
 
-use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use vivace_causes::limits::PROFILES;
@@ -11,7 +11,10 @@ use vivace_columns::{
 use vivace_engine::traces_of;
 use vivace_query_metrics::adjusted_count;
 use vivace_sampling::POLICY_ATTRIBUTE;
-use vivace_semconv::keys::{DATABASE_STATEMENT, URL};
+use vivace_semconv::error::SpanError;
+use vivace_semconv::keys::{
+    DATABASE_STATEMENT, ERROR_MESSAGE, ERROR_TYPE, EXCEPTION_EVENT, OPENTRACING_ERROR_EVENT, URL,
+};
 use vivace_semconv::kind::{CLIENT, CONSUMER, SERVER};
 use vivace_semconv::url_without_secrets;
 use vivace_shards::breathe;
@@ -25,13 +28,16 @@ const ID: Column = Column::Intrinsic(Intrinsic::SpanId);
 const KIND: Column = Column::Intrinsic(Intrinsic::Kind);
 const NAME: Column = Column::Intrinsic(Intrinsic::Name);
 const STATUS_MESSAGE: Column = Column::Intrinsic(Intrinsic::StatusMessage);
-const EXCEPTION: [&str; 2] = ["exception.type", "exception.message"];
 /// Ancestors of a span that are followed, and the server and consumer spans among them that are read beside the root.
 const DEPTH: usize = 256;
 const REQUESTS_ABOVE: usize = 3;
 
 fn service_column() -> Column {
     Column::Attribute(Level::Resource, "service.name".into())
+}
+
+fn event_column(key: &str) -> Column {
+    Column::Attribute(Level::Event, key.into())
 }
 
 /// Returns the columns that are read beside the tables of [`LEVELS`].
@@ -45,7 +51,8 @@ pub(super) fn columns() -> Vec<Column> {
         Column::ParentRow,
         Column::TraceState,
     ];
-    all.extend(EXCEPTION.map(|key| Column::Attribute(Level::Event, key.into())));
+    let keys = EXCEPTION_EVENT.into_iter().chain(OPENTRACING_ERROR_EVENT);
+    all.extend(keys.map(event_column));
     all
 }
 
@@ -173,31 +180,39 @@ impl<'c> ProfileReader<'c> {
         Some(cells.strings.get(bits)).filter(|text| !text.is_empty())
     }
 
-    /// Returns the type of a span's last exception, and the first line of its message. Without a type, the status message follows.
-    fn exception(&self, row: u32) -> Option<String> {
-        let columns = EXCEPTION.map(|key| Column::Attribute(Level::Event, key.into()));
-        self.chunk.events()?.of_span(row).rev().find_map(|event| {
-            let parts: Vec<Cow<'_, str>> = columns
-                .iter()
-                .filter_map(|column| self.text(column, event))
-                .map(String::from_utf8_lossy)
-                .collect();
-            let text = parts.join(": ").lines().next()?.to_owned();
-            let status =
-                String::from_utf8_lossy(self.text(&STATUS_MESSAGE, row).unwrap_or_default());
-            Some(match status.lines().next() {
-                Some(status)
-                    if self.text(&columns[0], event).is_none() && !text.contains(status) =>
-                {
-                    format!("{text}: {status}")
-                }
-                _ => text,
-            })
-        })
+    /// Returns the type of a span's error, and the first line of its message. Without a type, the status message follows. That alone
+    /// is no exception.
+    fn exception(&mut self, row: u32) -> Option<String> {
+        let string = |text: &[u8]| String::from_utf8_lossy(text).into_owned();
+        let mut attributes = BTreeMap::new();
+        self.attributes(Level::Span, row, &mut |key, text, _| {
+            let mut known = ERROR_TYPE.into_iter().chain(ERROR_MESSAGE);
+            let known = known.find(|known| known.as_bytes() == key);
+            attributes.extend(known.map(|key| (key, string(text))));
+        });
+        let reader = &*self;
+        let events = self
+            .chunk
+            .events()
+            .into_iter()
+            .flat_map(|all| all.of_span(row));
+        let events = Vec::from_iter(
+            events.map(|event| move |key: &str| reader.text(&event_column(key), event).map(string)),
+        );
+        let status = string(self.text(&STATUS_MESSAGE, row).unwrap_or_default());
+        let error = SpanError::of(&status, |key| attributes.get(key).cloned(), &events);
+        let [message, first_line] =
+            [&error.message, &status].map(|text| text.lines().next().unwrap_or_default());
+        match (&*error.type_name, message) {
+            ("", _) if error.message == status && events.is_empty() => None,
+            ("", _) if !message.contains(first_line) => Some(format!("{message}: {first_line}")),
+            ("", text) | (text, "") => Some(text.to_owned()),
+            (type_name, _) => Some(format!("{type_name}: {message}")),
+        }
     }
 
     fn read(&mut self, pick: &Pick, dialect: SummaryDialect) -> Profile {
-        let is_current = dialect == SummaryDialect::Current;
+        let is_since_05 = dialect >= SummaryDialect::Release05;
         let is_client = self
             .chunk
             .cells(&KIND)
@@ -228,7 +243,7 @@ impl<'c> ProfileReader<'c> {
                     statement = text.to_vec();
                 }
                 if pick.is_affected
-                    && is_current
+                    && is_since_05
                     && is_client
                     && row == own
                     && URL.iter().any(|known| known.as_bytes() == key)
@@ -243,7 +258,7 @@ impl<'c> ProfileReader<'c> {
             let resource = self.chunk.shape().resource_of_span[row as usize];
             let service = self
                 .text(&self.service, resource)
-                .filter(|_| is_current)
+                .filter(|_| is_since_05)
                 .unwrap_or_default();
             self.attributes(Level::Resource, resource, &mut |key, text, is_string| {
                 profile.add_of_resource(service, key, text, is_string)

@@ -169,8 +169,8 @@ impl<'c> PeerReader<'c> {
         database: Option<Name>,
         recorder: &mut Recorder,
     ) -> Option<Name> {
-        let is_current = recorder.dialect == SummaryDialect::Current;
-        if is_current
+        let is_since_05 = recorder.dialect >= SummaryDialect::Release05;
+        if is_since_05
             && let Some(name) = self
                 .generated_destination(row, recorder)
                 .or_else(|| self.queue_of_default_exchange(row, recorder))
@@ -200,10 +200,10 @@ impl<'c> PeerReader<'c> {
                 self.urls
                     .iter_mut()
                     .find_map(|texts| texts.get(row, &mut address))
-                    .or_else(|| is_current.then(|| self.without_host(row, recorder))?)?
+                    .or_else(|| is_since_05.then(|| self.without_host(row, recorder))?)?
             }
         };
-        if let Some(port) = port.filter(|_| is_current) {
+        if let Some(port) = port.filter(|_| is_since_05) {
             name = recorder.name_with_port(name, port);
         }
         Some(name)
@@ -258,7 +258,7 @@ impl<'c> PeerReader<'c> {
     #[inline]
     fn named(&mut self, row: u32, recorder: &mut Recorder) -> Option<((Name, bool), bool)> {
         let skips_callee = self.callee_columns > 0
-            && recorder.dialect == SummaryDialect::Current
+            && recorder.dialect >= SummaryDialect::Release05
             && self.is_default_exchange(row).is_some();
         let mut convert = |text: &[u8]| {
             let text = String::from_utf8_lossy(text);

@@ -208,7 +208,7 @@ impl<'c> SpanReader<'c> {
         spans.clear();
         spans.resize(rows.len(), Span::default());
         let mut count = 0;
-        let is_current = recorder.dialect == SummaryDialect::Current;
+        let is_since_05 = recorder.dialect >= SummaryDialect::Release05;
         for row in rows {
             let TreeIds { id, parent_id } =
                 TreeIds::of_bits(self.numbers[0].map_or(0, |cells| cells.bits_of(row)));
@@ -222,11 +222,11 @@ impl<'c> SpanReader<'c> {
                 parent: parent_id.checked_sub(1).map_or(Parent::Root, Parent::At),
                 ..self.span(row, recorder)
             };
-            if is_current && span.kind != SERVER && self.tree.is_some() {
+            if is_since_05 && span.kind != SERVER && self.tree.is_some() {
                 self.messaging.mark(row, span);
             }
             match span.kind {
-                CONSUMER if is_current && self.tree.is_some() => {
+                CONSUMER if is_since_05 && self.tree.is_some() => {
                     span.peer = self.peers.peer(row, None, recorder).unwrap_or_default()
                 }
                 CLIENT | PRODUCER => self.read_peer(row, span, recorder),
@@ -248,7 +248,7 @@ impl<'c> SpanReader<'c> {
         }
         spans.truncate(count);
         // A timeline has the attributes of these traces alone.
-        if is_current
+        if is_since_05
             && self.tree.is_none()
             && spans.iter().all(|span| span.kind == CLIENT)
             && self
@@ -299,7 +299,7 @@ impl<'c> SpanReader<'c> {
         let mut place = self.places.each_mut().map(name);
         if let [.., pod] = &mut place
             && *pod == Name::default()
-            && recorder.dialect == SummaryDialect::Current
+            && recorder.dialect >= SummaryDialect::Release05
             && let Some(instances) = &mut self.instances
         {
             *pod = instances
@@ -335,7 +335,7 @@ impl<'c> SpanReader<'c> {
             return;
         }
         span.peer = self.peers.peer(row, database, recorder).unwrap_or_default();
-        if span.kind == PRODUCER && recorder.dialect == SummaryDialect::Current {
+        if span.kind == PRODUCER && recorder.dialect >= SummaryDialect::Release05 {
             self.peers.name_destination_after_span(span, recorder);
         }
         if database.is_some() {

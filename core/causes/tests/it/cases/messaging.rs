@@ -146,6 +146,28 @@ fn polls() -> Vec<Case> {
             harm.is_some_and(|harm| (0.28..0.32).contains(&harm.added_seconds))
         })
         .needs("idle_polls"),
+        case_of_many("the long polls of a server are no requests", |second| {
+            let name = "WorkflowService/PollActivityTaskQueue";
+            let wait = step("matching", name, SERVER, late(second, 20_000, 2000));
+            let call = step("frontend", name, CLIENT, 1).over([wait]);
+            vec![
+                step("frontend", name, SERVER, 1).over([call]),
+                request([query(late(second, 20, 200))]),
+            ]
+        })
+        .cause("db", SELF_TIME)
+        .and(|answer| answer.report.baseline_duration < 0.04),
+        case_of_many("recent roots of four minutes have not ended", |second| {
+            let watch = (second % 10 == 0).then(|| step("config", "Config/Watch", SERVER, 240_000));
+            Vec::from_iter(
+                watch
+                    .into_iter()
+                    .chain([request([query(late(second, 20, 200))])]),
+            )
+        })
+        .cause("db", SELF_TIME)
+        .and(|answer| answer.report.baseline_duration < 0.04)
+        .needs("long_roots"),
         case("a consumer works in its receive span", |second| {
             let callback = receiving(step("web", "orders receive", CONSUMER, 1));
             callback.over([query(late(second, 20, 300))])

@@ -32,6 +32,18 @@ fn changing_peers() -> Vec<Case> {
             .cause("west", MOVED_CALLS)
             .needs("slow_neighbor"),
         case("calls move to an equal peer", failover(10)).unchanged(),
+        case(
+            "a driver's bookkeeping multiplies with its queries",
+            |second| {
+                let with_rows = |_| [query(4), database("sql.rows", "db", 1)];
+                request((0..late(second, 1, 20)).flat_map(with_rows))
+            },
+        )
+        .first("web")
+        .and(|answer| {
+            let findings = answer.report.causes.iter().flat_map(|one| &one.findings);
+            Vec::from_iter(findings.map(|one| &*one.operation)) == ["SELECT"]
+        }),
         all_slow("many peers slow together", 30).needs("many_peers"),
         all_slow("each call has another peer", 1 << 40),
         case("one of many peers is slow", customers(10, 1)).first("db-0.example"),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use vivace_block::BlockMeta;
-use vivace_causes::SummaryDialect::{self, Current, Release03, Release04};
+use vivace_causes::SummaryDialect::{self, Current, Release03, Release04, Release05};
 use vivace_causes::{Comparison, Parent, Profile, Recorder, SummaryKind, TraceSample, ValueScope};
 use vivace_columns::{BatchChunk, Bitmap, Chunk as _, Level, Selection, ServiceStats};
 use vivace_engine::{
@@ -183,7 +183,14 @@ pub fn jobs(batch: &SpanBatch) -> Vec<(&'static str, (QueryJob, Source))> {
         ("search_slice", (search_slice, slice)),
         ("metrics_ids", (metrics_ids, ids)),
         ("causes_live", causes(SummaryKind::Side, Release03)),
-        ("causes_with_harm_live", causes(SummaryKind::Side, Current)),
+        (
+            "causes_with_harm_live",
+            causes(SummaryKind::Side, Release05),
+        ),
+        (
+            "causes_by_endpoint_live",
+            causes(SummaryKind::Side, Current),
+        ),
         ("timeline_live", causes(SummaryKind::Timeline, Release03)),
         (
             "rare_operations_live",
@@ -288,8 +295,16 @@ pub fn partials(batch: &SpanBatch) -> Vec<(&'static str, Option<&'static str>, P
         ("compared", Some(COMPARED), metrics(COMPARED)),
         ("summary", None, partial(summary(false, Release03))),
         ("summary_details", None, partial(summary(false, Release04))),
-        ("summary_with_harm", None, partial(summary(false, Current))),
-        ("timeline_with_harm", None, partial(summary(true, Current))),
+        (
+            "summary_with_harm",
+            None,
+            partial(summary(false, Release05)),
+        ),
+        (
+            "timeline_with_harm",
+            None,
+            partial(summary(true, Release05)),
+        ),
         ("timeline", None, partial(summary(true, Release03))),
         ("tags", None, partial(JobOutput::Tags(tags))),
     ]
