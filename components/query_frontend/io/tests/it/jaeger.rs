@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use vivace_block::Format;
 use vivace_protocol::internal::{Caller, Gap};
 use vivace_protocol::tempopb::Trace;
+use vivace_semconv::cases::{CALLS, cases};
 use vivace_shards::BoxError;
 use vivace_shards::grpc::{Code, Status};
 use vivace_shards::time::unix_nanos;
@@ -390,6 +391,51 @@ fn errors_have_the_form_of_their_api() {
                     .0,
                 status
             );
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn dependencies_are_the_calls_of_the_table_of_cases() {
+    simulate(1, || async {
+        let mut store = Store::default();
+        let tenants = Vec::from_iter(
+            (0..)
+                .zip(cases(CALLS))
+                .map(|(at, case)| (format!("case-{at}"), case)),
+        );
+        for (tenant, case) in &tenants {
+            let spans = Vec::from_iter(case.spans().iter().map(|span| Span {
+                kind: span.kind.into(),
+                status: 2 * i32::from(span.is_error),
+                start: unix_nanos() - 100 * SECOND + span.start,
+                duration: span.duration,
+                ..recent(
+                    1,
+                    span.id,
+                    span.parent.unwrap_or(0),
+                    span.service,
+                    span.name,
+                )
+            }));
+            store.add(tenant, SpanLocation::Live, &spans, None).await;
+        }
+        let server = Server::start(store, 0, None).await?;
+        for (tenant, case) in &tenants {
+            let callers = [Caller::unrestricted(&**tenant)];
+            let found = server
+                .ask(&callers, "/jaeger/api/dependencies")
+                .await
+                .json();
+            let mut expected = Vec::from_iter(
+                case.fields("call")
+                    .filter_map(|call| call.split_once(" -> ")),
+            );
+            expected.sort_unstable();
+            let link = |(parent, child)| json!({"parent": parent, "child": child, "callCount": 1});
+            let expected = Value::from_iter(expected.into_iter().map(link));
+            assert_eq!(found["data"], expected, "{}", case.field("case"));
         }
         Ok(())
     });
