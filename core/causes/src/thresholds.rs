@@ -29,6 +29,8 @@ pub const OVERTAKING_SHARE: f64 = 0.1;
 pub const USUAL_ROOTLESS: f64 = 0.1;
 /// A span that usually has less time around its callee only passes requests on.
 pub const RELAY_TIME: f64 = 2.0 * MILLISECOND;
+/// The endpoints behind a proxy are not told apart if rare ones have this share of its requests.
+pub const RARE_BEHIND_PROXY: f64 = 1.0 / 3.0;
 /// A range may end before most of its roots that usually last so long.
 pub const LONG_ROOT: f64 = 30.0 * SECOND;
 /// If less of the traffic has an endpoint of the baseline, or this much has rare ones, these endpoints are not told apart.

@@ -83,6 +83,8 @@ impl Recorder {
     pub(super) fn purpose(&self, span: &Span) -> SpanPurpose {
         use SpanPurpose::*;
         let is_current = self.dialect == SummaryDialect::Current;
+        // An HTTP client opens another connection rather than wait until a timeout.
+        let is_no_timeout = || span.duration < LEAST_POOL_TIMEOUT || is_http(self.text(span.name));
         match (span.purpose(&self.purposes), span.kind) {
             _ if self.dialect < SummaryDialect::Release05 => Work,
             (_, INTERNAL | CLIENT | CONSUMER) if span.is_receive => Poll,
@@ -93,16 +95,8 @@ impl Recorder {
             (Bookkeeping, _) if is_current => Bookkeeping,
             (Connect, _) => Connect,
             (PoolWaitOrConnect, _) if span.database == Name::default() => Connect,
-            (PoolWait | PoolWaitOrConnect, _) => {
-                // An HTTP client opens another connection rather than wait until a timeout.
-                let has_failed_to_connect = span.is_error
-                    && (span.duration < LEAST_POOL_TIMEOUT || is_http(self.text(span.name)));
-                if has_failed_to_connect {
-                    Connect
-                } else {
-                    PoolWait
-                }
-            }
+            (PoolWait | PoolWaitOrConnect, _) if span.is_error && is_no_timeout() => Connect,
+            (PoolWait | PoolWaitOrConnect, _) => PoolWait,
             _ => Work,
         }
     }

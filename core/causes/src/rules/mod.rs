@@ -42,7 +42,7 @@ pub(crate) const PEERS: Stage<fn(&mut Peers<'_>) -> bool> = &[
     ("shared_database", peers::blame_shared_databases),
     ("working_handler", peers::keep_work_of_handlers),
     ("many_peers", peers::join_many_peers),
-    ("unreached_endpoints", strata::join_unreached_endpoints),
+    ("proxied_endpoints", strata::join_proxied_endpoints),
 ];
 pub(crate) const STRATA: Stage<fn(&mut Strata<'_>) -> bool> = &[
     ("lone_commands", strata::drop_lone_commands),

@@ -14,26 +14,31 @@ use crate::summary::{Operation, Role, Shape, Stratum, Summary, Table};
 use crate::sums::{Requests, Sum as _, Weights, ratio};
 use crate::thresholds::*;
 
-/// While a service is down, requests end at its proxy, and their endpoints are not known. All of that root are compared together.
-pub fn join_unreached_endpoints(peers: &mut Peers<'_>) -> bool {
-    let mut roots: BTreeMap<&Operation, (Vec<_>, [Sides<Weights>; 2])> = BTreeMap::new();
-    for ((group, stratum), sides) in Table::pair_in_order(peers.summaries.map(|side| &side.timings))
-    {
+/// While a service is down, requests end at its proxy, and their endpoints are not known. All of that root are then compared together.
+/// So they are if many belong to endpoints that alone have too few traces for a test.
+pub fn join_proxied_endpoints(peers: &mut Peers<'_>) -> bool {
+    let mut roots: BTreeMap<&Operation, (Vec<_>, [Sides<Weights>; 3])> = BTreeMap::new();
+    let rows = Table::pair_in_order(peers.summaries.map(|side| &side.timings));
+    for ((group, stratum), sides) in rows {
         if group.role == Role::Request && is_routeless_name(&group.operation.name) {
-            let (endpoints, sums) = roots.entry(&group.operation).or_default();
-            let is_reached = stratum.root != group.operation;
-            endpoints.extend(is_reached.then_some((&stratum.root, &group.operation)));
-            sums[usize::from(is_reached)].add(&sides.get(|own| own.weights));
+            let (endpoints, [all, unreached, rare]) = roots.entry(&group.operation).or_default();
+            let own = sides.get(|side| side.weights);
+            endpoints.push((&stratum.root, &group.operation));
+            all.add(&own);
+            if stratum.root == group.operation {
+                unreached.add(&own);
+            } else if stratum.shape == Shape::Whole && own.observed.traces < MIN_TRACES {
+                rare.add(&own);
+            }
         }
     }
-    for (endpoints, [unreached, reached]) in roots.into_values() {
-        let shares = unreached.zip(reached, |own, others| {
-            ratio(own.sum, own.sum.saturating_add(others.sum))
-        });
-        if unreached.observed.traces >= FEW_TRACES
-            && shares.observed > CLEAR_GROWTH * shares.baseline
-        {
-            peers.roots.extend(endpoints);
+    for (endpoints, [all, unreached, rare]) in roots.into_values() {
+        let share = |part: Sides<Weights>| part.zip(all, |part, all| ratio(part.sum, all.sum));
+        let has_outage = unreached.observed.traces >= FEW_TRACES
+            && share(unreached).observed > CLEAR_GROWTH * share(unreached).baseline;
+        if has_outage || share(rare).observed >= RARE_BEHIND_PROXY {
+            let others = endpoints.into_iter().filter(|(own, root)| own != root);
+            peers.roots.extend(others);
         }
     }
     !peers.roots.is_empty()

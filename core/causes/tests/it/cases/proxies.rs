@@ -47,19 +47,38 @@ fn endpoints() -> Vec<Case> {
             (&*endpoint.service, &*endpoint.operation) == ("web", "GET /orders")
                 && endpoint.observed > 0.2
         }),
+        case_of_many(
+            "each endpoint behind a proxy is too rare for a test",
+            |second| {
+                let routes = ["GET /a", "GET /b", "GET /c", "GET /d", "GET /e", "GET /f"];
+                // The last three are asked for only in the second half.
+                let route = routes[(second / 20 % 3 + second / 300 * 3) as usize];
+                let handler =
+                    step("web", route, SERVER, 2).over([query(if second < 300 { 5 } else { 200 })]);
+                let usual = (second % 20 == 0).then(|| proxied(Some(request([]))));
+                Vec::from_iter(
+                    usual
+                        .into_iter()
+                        .chain((second % 20 == 1).then(|| proxied(Some(handler)))),
+                )
+            },
+        )
+        .asking(Question::Halves)
+        .first("db")
+        .needs("proxied_endpoints"),
         case_of_many("one of two services behind a proxy stops", move |second| {
             let answer = (second < LATE).then(|| step("shop", "GET /shop", SERVER, 5));
             Vec::from_iter(with_carts(Vec::new()).into_iter().chain([proxied(answer)]))
         })
         .cause("shop", ERRORS)
-        .needs("unreached_endpoints"),
+        .needs("proxied_endpoints"),
         case("a service behind a proxy stops to export spans", |second| {
             let call = step("proxy", "ReverseProxy", CLIENT, late(second, 1, 11))
                 .at_port("10.0.0.5", 8080);
             step("proxy", "GET", SERVER, 1).over([call.over(late(second, Some(request([])), None))])
         })
         .cause("web", SILENT)
-        .needs("unreached_endpoints"),
+        .needs("proxied_endpoints"),
     ]
 }
 
