@@ -15,10 +15,10 @@ inputs_of() {
   case "$1" in
     code_size) sources_of vivace && printf '%s\n' bench/guard/{size.sh,CODE_SIZE} .config/rustc-for-tests.sh ;;
     # The explorer, the APIs that it calls, and its data. The soak runs these tests whatever has changed.
-    browser) printf '%s\n' components/{explorer,openapi} core/anomaly/tests/fixtures core/semconv/errors.txt core/testkit/{install,browser}.sh protocol/src \
+    browser) printf '%s\n' components/{explorer,openapi} core/anomaly/tests/fixtures core/semconv/{calls,errors,requests}.txt core/testkit/{install,browser}.sh protocol/src \
       components/{gateway,policy_store,query_frontend,query_frontend/io,sampler,sampler/io,vivace}/src \
       core/{access,anomaly,causes,demo,sampling,skeleton}/src ;;
-    explorer_checks) printf '%s\n' components/explorer core/test_data/llm core/columns/tests/trees.txt core/semconv/errors.txt docs/get-started/sending-traces.md ;;
+    explorer_checks) printf '%s\n' components/explorer core/test_data/llm core/columns/tests/trees.txt core/semconv/{calls,errors,requests}.txt docs/get-started/sending-traces.md ;;
     # What the executables read while they run. The tests that read Markdown or the explorer's sources are part of every ./test.sh.
     rust_tests) printf '%s\n' .ci .config &&
       find bench/{fuzz,sampling,src} components core protocol shards -path components/explorer -prune -o -type f -not -name '*.rs' -not -name '*.md' -print ;;

@@ -6,7 +6,6 @@ import { Account } from './auth/account'
 import { session, start } from './auth/session'
 import { setUtc, utc } from './format'
 import { Help } from './help'
-import { OperationsView } from './operations/view'
 import { OverviewView } from './overview/view'
 import { Failure, IconButton, TenantForm, Toggle } from './parts/common'
 import { Icon } from './parts/icon'
@@ -39,7 +38,7 @@ const VIEW: Record<View, (props: object) => VNode> = {
   map: lazyView(async () => (await import('./map/view')).MapView),
   trace: TraceView,
   sampling: lazyView(async () => (await import('./sampling/view')).SamplingView),
-  operations: OperationsView,
+  operations: lazyView(async () => (await import('./operations/view')).OperationsView),
 }
 
 const Login = lazyView(async () => (await import('./auth/login')).Login)

@@ -145,6 +145,14 @@ export function inMatchingTraces(query: string, condition: string): string {
   return `${all} ${hints}`.trim()
 }
 
+/** The same for the spans of an expression with spanset operators. */
+export function selectInTraces(query: string, expression: string): string {
+  const { spans, hints } = splitQuery(query)
+  const filters = traceFilters(spans)
+  const traces = filters ? (filters.length > 0 ? [joinAnywhere(filters, '{}')] : []) : [spans]
+  return `${[...traces, expression].join(' | ')} ${hints}`.trim()
+}
+
 /** One filter stays one filter; anything else gets a further stage. */
 export function narrow(spans: string, condition: string): string {
   if (condition === '') return spans

@@ -20,6 +20,8 @@ export interface FoundTrace {
   /** Empty while the root has not arrived. */
   rootName: string
   rootService: string
+  /** Where the root has no route: the first span on its way that has one. */
+  endpoint?: Pick<FoundSpan, 'service' | 'name'>
   startMs: number
   duration: number
   spans: FoundSpan[]

@@ -1,7 +1,7 @@
 /** Which traces an address compares with which. */
 import { boxConditions, readBox } from '../overview/heat'
-import { mayBeRequest } from '../overview/scope'
-import { addCondition, spansQuery } from '../query'
+import { IS_ROOT, mayBeRequest } from '../overview/scope'
+import { addCondition, inMatchingTraces, spansQuery } from '../query'
 import type { Range } from '../range'
 import type { Params } from '../route'
 
@@ -37,7 +37,9 @@ export function readSides(params: Params, range: Range): Sides {
   const q = spansQuery(params['q'] ?? '')
   const box = readBox(params['box'])
   if (box) {
-    const requests = params['spans'] === 'all' ? q : spansQuery(q, mayBeRequest())
+    const { spans } = params
+    const requests =
+      spans === 'all' ? q : spans === 'entry' ? inMatchingTraces(q, IS_ROOT) : spansQuery(q, mayBeRequest())
     // The heat map's intervals reach beyond the range, and a relative range moves on.
     const within = { start: Math.max(range.start, box.from), end: Math.min(range.end, box.to) }
     return {

@@ -55,7 +55,7 @@ function byService(counts: Map<string, number>): Map<string, number> {
 }
 
 export async function loadEndpoints(
-  { requests, weighted, range, activity }: Survey,
+  { requests, named, weighted, range, activity }: Survey,
   signal: AbortSignal,
 ): Promise<Endpoint[]> {
   const earlier = aligned({ start: range.start - Math.max(60, lengthOf(range)), end: range.start })
@@ -63,7 +63,7 @@ export async function loadEndpoints(
   const hasEarlier = !isUnsampled(requests) && activity.time.start === activity.whole.start
   const stored = weighted ? unweighted(requests) : requests
   const [groups, now, storedNow, storedBefore] = await Promise.all([
-    loadCounts(requests, BY, range, signal),
+    named ?? loadCounts(requests, BY, range, signal),
     loadQuantiles(requests, [0.95], BY, range, signal),
     weighted ? loadCounts(stored, BY, range, signal).then(byKey) : undefined,
     hasEarlier ? loadCounts(stored, BY, earlier, signal).then(byKey) : byKey(),

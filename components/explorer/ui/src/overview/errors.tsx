@@ -8,7 +8,9 @@ import { Icon } from '../parts/icon'
 import { useLoad } from '../parts/load'
 import { addCondition, metricsQuery, spansQuery } from '../query'
 import { link } from '../route'
+import { endpointOf } from '../search/columns'
 import { mainSpan, traceLink } from '../search/links'
+import { addEndpoints } from '../search/roots'
 import { WRITER_COLUMNS } from '../semconv/writers'
 import { serviceLink, serviceName } from '../service/link'
 import { OPERATION, PARENT, rankFailing } from './failing'
@@ -27,21 +29,20 @@ export function Errors({ survey }: { survey: Survey }): VNode {
   const { range, key, spans } = survey
   const failed = spansQuery(spans, 'status = error')
   const limit = scope.value.query ? SAMPLE.filtered : SAMPLE.all
-  const traces = useLoad(key, (signal) =>
-    search(
-      failed,
-      range,
-      { limit, spansPerSet: FAILED_SPANS, columns: [PARENT, ...WRITER_COLUMNS] },
-      signal,
-    ).then((page) => page.traces),
-  )
+  const traces = useLoad(key, async (signal) => {
+    const columns = [PARENT, ...WRITER_COLUMNS]
+    const page = await search(failed, range, { limit, spansPerSet: FAILED_SPANS, columns }, signal)
+    // A fragment may lack the span in which its failure begins.
+    const complete = page.traces.filter(({ isArriving }) => !isArriving)
+    const chosen = complete.length >= TRACES ? complete : page.traces
+    await addEndpoints(chosen.slice(0, TRACES), failed, signal)
+    return chosen
+  })
   const operations = useLoad(key, (signal) =>
     instantQuery(metricsQuery(failed, '', `count_over_time()${byClause(OPERATION)}`), range, signal),
   )
   const { q, from, to } = scope.value.links
-  // A fragment may lack the span in which its failure begins.
-  const complete = traces.data?.filter(({ isArriving }) => !isArriving) ?? []
-  const sample = complete.length >= TRACES ? complete : (traces.data ?? [])
+  const sample = traces.data ?? []
   const top = rankFailing(operations.data ?? [], sample).slice(0, OPERATIONS)
   const error = traces.error ?? operations.error
   return (
@@ -67,7 +68,7 @@ export function Errors({ survey }: { survey: Survey }): VNode {
       )}
       <ul class="list" aria-label="Newest failed traces">
         {sample.slice(0, TRACES).map((trace) => {
-          const main = mainSpan(trace)
+          const [main, { name }] = [mainSpan(trace), endpointOf(trace)]
           return (
             <li key={trace.id} class={serviceClass(main?.service ?? '')}>
               <span class="entry">
@@ -76,7 +77,7 @@ export function Errors({ survey }: { survey: Survey }): VNode {
                 </a>{' '}
                 <span class="muted">
                   {serviceName(main?.service ?? '')}
-                  {trace.rootName && trace.rootName !== main?.name && ` in ${trace.rootName}`}
+                  {name && name !== main?.name && ` in ${name}`}
                 </span>{' '}
                 <Arriving trace={trace} />
               </span>

@@ -1,5 +1,5 @@
 import type { VNode } from 'preact'
-import { EXPORT_SECONDS, search } from '../api/search'
+import { EXPORT_SECONDS } from '../api/search'
 import { ago, count, duration, timestamp } from '../format'
 import { Arriving } from '../parts/arriving'
 import { Failure, serviceClass } from '../parts/common'
@@ -7,7 +7,9 @@ import { Icon } from '../parts/icon'
 import { useLoad } from '../parts/load'
 import { lengthOf, type Range } from '../range'
 import { link } from '../route'
+import { endpointOf, traceName } from '../search/columns'
 import { traceLink } from '../search/links'
+import { searchWithRoots } from '../search/roots'
 import { scope } from './scope'
 import type { Survey } from './survey'
 
@@ -27,7 +29,7 @@ function settled({ range, activity, storedSpans }: Survey): Range {
 /** The newest traces that match the filter, whatever the kind of their spans. */
 export function Newest({ survey }: { survey: Survey }): VNode {
   const { key, spans } = survey
-  const loaded = useLoad(key, (signal) => search(spans, settled(survey), { limit: TRACES }, signal))
+  const loaded = useLoad(key, (signal) => searchWithRoots(spans, settled(survey), { limit: TRACES }, signal))
   return (
     <section class="card">
       <header class="card-head">
@@ -37,12 +39,12 @@ export function Newest({ survey }: { survey: Survey }): VNode {
       {loaded.error !== undefined && !loaded.loading && <Failure error={loaded.error} retry={loaded.retry} />}
       <ul class="list" aria-label="Newest traces">
         {loaded.data?.traces.map((trace) => {
-          const service = trace.rootService || (trace.spans[0]?.service ?? '')
+          const service = endpointOf(trace).service || (trace.spans[0]?.service ?? '')
           return (
             <li key={trace.id} class={serviceClass(service)}>
               <span class="entry">
                 <a href={traceLink(trace)}>
-                  <span class="dot" /> {trace.rootName || trace.spans[0]?.name || trace.id}
+                  <span class="dot" /> {traceName(trace)}
                   {trace.errorCount > 0 && <Icon name="alert" label="failed" />}
                 </a>{' '}
                 <span class="muted">

@@ -4,15 +4,18 @@ import { addCondition, isWeighted, readsSample, spansQuery, type Condition } fro
 import { currentRange, isRelative, refreshes } from '../range'
 import { change, route } from '../route'
 import { DATABASE, HANDLERS, unset } from '../semconv/conditions'
-import { CONNECTS } from '../semconv/waits'
+import { POLLS } from '../semconv/requests'
+import { PREPARATIONS } from '../semconv/waits'
 import { sampled } from '../tenants'
 import { quote } from '../traceql'
 
 /** Rollups and projections know roots by their nested set, and have no parent IDs. */
 export const IS_ROOT = 'nestedSetParent < 0'
 
-/** Roots that do more than open a connection. */
-export const IS_WORKING_ROOT = `(${IS_ROOT} && name !~ ${CONNECTS})`
+/** Spans that only get a connection, do a driver's bookkeeping, or poll for messages. */
+export const IS_IDLE = `(name =~ ${PREPARATIONS} || (kind = client && name =~ ${POLLS}))`
+
+export const IS_WORKING_ROOT = `(${IS_ROOT} && !${IS_IDLE})`
 
 /** The condition for a request: a span in which a service answers a call or takes a message, or a root other than a database command. */
 export const isRequest = (root: string): string =>
@@ -41,6 +44,8 @@ export const scope = computed(() => {
     spans,
     /** Rates and durations are wanted of every span, not only of requests. */
     all: params['spans'] === 'all',
+    /** They are wanted of the requests that entered the system, not of those of each service. */
+    entry: params['spans'] === 'entry',
     /** Spans count by their sampling weights. */
     weighted,
     /** Counts are not exact. */

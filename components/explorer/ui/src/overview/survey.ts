@@ -5,13 +5,13 @@ import { withTypedError } from '../api/search'
 import { spansQuery } from '../query'
 import { lengthOf, type Range } from '../range'
 import { DATABASE_CALLS, HANDLERS } from '../semconv/conditions'
+import { isLongPoll, LONG_POLLS } from '../semconv/requests'
 import { REQUEST_KINDS } from '../semconv/table'
-import { CONNECTS } from '../semconv/waits'
 import { distinguish } from '../service-colour'
 import { quote } from '../traceql'
 import { fitted, loadActivity, type Activity } from './activity'
 import { busiest, failing, SERVICE } from './groups'
-import { IS_ROOT, IS_WORKING_ROOT, isRequest, mayBeRequest, type Scope } from './scope'
+import { IS_IDLE, IS_ROOT, IS_WORKING_ROOT, isRequest, mayBeRequest, type Scope } from './scope'
 
 export interface Survey {
   /** Differs from that of every other survey. */
@@ -31,6 +31,10 @@ export interface Survey {
   activity: Activity
   /** `requests` by service, the busiest first. A service that has only other spans has a count of 0. */
   services: Counted[]
+  /** `requests` by service and name, if they have been counted. */
+  named: Counted[] | undefined
+  /** If they are wanted and exist: the requests that entered the system, as their roots and as the spans that name them. */
+  entry?: Record<'byRoot' | 'byEndpoint', Survey> | undefined
   spanCount: number
   storedSpans: number
 }
@@ -58,10 +62,9 @@ export async function loadRequests(
 ): Promise<[services: Counted[], condition: string]> {
   const all = await count(mayBeRequest(IS_ROOT))
   // Some rollups lack span names, so conditions have them only where they matter.
-  const hasConnects =
-    !all.every(hasOnlyHandlers) && (await count(`${IS_ROOT} && name =~ ${CONNECTS}`)).length > 0
-  const root = hasConnects ? IS_WORKING_ROOT : IS_ROOT
-  const candidates = hasConnects ? await count(mayBeRequest(root)) : all
+  const hasIdle = !all.every(hasOnlyHandlers) && (await count(`${IS_ROOT} && ${IS_IDLE}`)).length > 0
+  const root = hasIdle ? IS_WORKING_ROOT : IS_ROOT
+  const candidates = hasIdle ? await count(mayBeRequest(root)) : all
   const hasLoneCommands =
     candidates.some(({ kinds }) => kinds.has('client')) &&
     (await count(`${IS_ROOT} && ${DATABASE_CALLS}`)).length > 0
@@ -90,13 +93,23 @@ export async function loadSurvey(scope: Scope, signal: AbortSignal): Promise<Sur
     typed && (await counting).every(hasOnlyHandlers)
       ? counting
       : loadCounts(spansQuery(spans, condition), [SERVICE], asked, signal)
-  const [ofSpans, [ofRequests, condition], activity, stored] = await withTypedError(
+  // The table of endpoints needs the names anyway, and they tell whether servers report long polls.
+  const countNamed = async (): Promise<[Counted[], string, Counted[]?]> => {
+    const [services, condition] = await loadRequests(countRequests)
+    if (scope.all || services.length === 0) return [services, condition]
+    const named = await loadCounts(spansQuery(spans, condition), [SERVICE, 'name'], asked, signal)
+    const working = named.filter(({ labels }) => !isLongPoll(labels['name'] ?? ''))
+    if (working.length === named.length) return [services, condition, named]
+    const narrower = `${condition} && name !~ ${LONG_POLLS}`
+    return [await loadCounts(spansQuery(spans, narrower), [SERVICE], asked, signal), narrower, working]
+  }
+  const [ofSpans, [ofRequests, condition, named], activity, stored] = await withTypedError(
     typed,
     asked,
     signal,
     Promise.all([
       counting,
-      loadRequests(countRequests),
+      countNamed(),
       loadActivity(spans, asked, signal),
       weighted ? storedSpans(spans, asked, signal) : undefined,
     ]),
@@ -108,7 +121,7 @@ export async function loadSurvey(scope: Scope, signal: AbortSignal): Promise<Sur
   distinguish([...busiest(services), ...failing(services), ...services].map(({ key }) => key))
   const range = (scope.fit && fitted(activity)) || asked
   const spanCount = Math.round(sum(ofSpans.map(({ count }) => count)))
-  return {
+  const survey: Survey = {
     key: String(surveys++),
     spans,
     requests: all ? spans : spansQuery(spans, condition),
@@ -120,7 +133,11 @@ export async function loadSurvey(scope: Scope, signal: AbortSignal): Promise<Sur
     step: stepFor(range, sum(services.map(({ count }) => count)) / lengthOf(activity.time)),
     activity,
     services,
+    named: all ? undefined : named,
     spanCount,
     storedSpans: stored ?? spanCount,
   }
+  if (!scope.entry) return survey
+  const requests = { ...survey, all: false }
+  return { ...survey, entry: await (await import('./entry')).loadEntry(requests, signal) }
 }

@@ -66,7 +66,7 @@ function Nothing(): VNode {
   )
 }
 
-function Totals({ survey }: { survey: Survey }): VNode {
+function Totals({ survey, isEntry }: { survey: Survey; isEntry: boolean }): VNode {
   const { services, all, weighted, spanCount, storedSpans, activity } = survey
   const total = sum(services.map((service) => service.count))
   const errors = sum(services.map((service) => service.errors))
@@ -80,7 +80,8 @@ function Totals({ survey }: { survey: Survey }): VNode {
         {count(Math.round(total), all ? 'span' : 'request')}
       </b>
       {all && stored}
-      {query === typed && ` ${all ? 'from' : 'to'} ${count(services.length, 'service')}`}
+      {isEntry && ' entered the system'}
+      {!isEntry && query === typed && ` ${all ? 'from' : 'to'} ${count(services.length, 'service')}`}
       {rate >= 0.01 && `, ${about()}${number(rate)} per second`}
       {errors > 0 && `, ${percent(errors / total)} failed`}
       {!all && (
@@ -103,24 +104,33 @@ interface Parts {
 }
 
 function Cards({ survey, table, more }: Parts & { survey: Survey }): VNode {
-  const { query, links, all } = scope.value
+  const { query, links, all, entry } = scope.value
+  const { byRoot = survey, byEndpoint = survey } = survey.entry ?? {}
   const found = deploys(survey.activity.versions)
   const by = grouping()
+  const grouped = by.includes('name') ? byEndpoint : byRoot
   const few = survey.storedSpans < FEW_SPANS
-  const endpoints = useLoad(survey.key, (signal) => loadEndpoints(survey, signal))
+  const endpoints = useLoad(survey.key, (signal) => loadEndpoints(byEndpoint, signal))
   // The tables do without the last minutes if their query fails.
-  const last = useLoad(survey.key, (signal) => loadRecent(survey, signal))
-  const recent = last.error === undefined ? last.data : undefined
+  const last = useLoad(survey.key, (signal) =>
+    Promise.all([...new Set([survey, byEndpoint])].map((one) => loadRecent(one, signal))),
+  )
+  const recent = (last.error === undefined && last.data) || []
   // What begins or ends under a filter may only be errors, or a version. The page does without marks if they fail.
   const canMark = !scope.value.typed && endpoints.data !== undefined
   const marking = useLoad(canMark && !endpoints.loading ? survey.key : null, async (signal) =>
-    (await import('./marks')).loadMarks(survey, query !== '', endpoints.data?.length ?? 0, signal),
+    (await import('./marks')).loadMarks(
+      survey,
+      query !== '',
+      (survey.named ?? endpoints.data)?.length ?? 0,
+      signal,
+    ),
   )
   const marks = canMark && marking.error === undefined ? marking.data : undefined
   return (
     <>
       <div class="state">
-        <Totals survey={survey} />
+        <Totals survey={byRoot} isEntry={byRoot !== survey} />
         <a
           class="button"
           href={link('causes', links)}
@@ -130,6 +140,15 @@ function Cards({ survey, table, more }: Parts & { survey: Survey }): VNode {
         </a>
         <div class="group-by">
           <GroupBy />
+          {(survey.hasRequests || entry) && (
+            <Toggle
+              on={entry}
+              onChange={(on) => change({ spans: on ? 'entry' : undefined })}
+              title="Counts each trace once, by its endpoint. Otherwise a request counts in each service that it passes"
+            >
+              Entry requests
+            </Toggle>
+          )}
           {survey.hasRequests && (
             <Toggle
               on={all}
@@ -142,21 +161,24 @@ function Cards({ survey, table, more }: Parts & { survey: Survey }): VNode {
         </div>
       </div>
       <DataTime activity={survey.activity} rates charts />
+      {entry && !survey.entry && (
+        <p class="notice">No trace here has a root span that is a request, so each service counts its own.</p>
+      )}
       <MetricsLimit />
       <Discarded />
       <Silences marks={marks} />
       <Unnamed services={survey.services.map(({ key }) => key)} />
       {splitQuery(query).metrics && <MetricsChart query={query} />}
       {few && <Newest survey={survey} />}
-      <Charts survey={survey} marks={found.map((deploy) => deploy.at)} />
-      {by.length > 0 && <Groups key={by.join()} survey={survey} by={by} />}
+      <Charts survey={grouped} marks={found.map((deploy) => deploy.at)} />
+      {by.length > 0 && <Groups key={by.join()} survey={grouped} by={by} />}
       <div class="cards beside-heat">
-        {table(survey, marks, recent)}
-        <Durations survey={survey} deploys={found} />
+        {table(survey, marks, recent[0])}
+        <Durations survey={byRoot} deploys={found} />
       </div>
       <div class="cards two">
         <div class="cards">
-          <Endpoints survey={survey} loaded={endpoints} marks={marks} recent={recent} />
+          <Endpoints survey={byEndpoint} loaded={endpoints} marks={marks} recent={recent.at(-1)} />
           {(survey.kinds.has('consumer') || survey.kinds.has('producer')) && <Queues survey={survey} />}
           {more?.(survey)}
         </div>
@@ -171,8 +193,8 @@ function Cards({ survey, table, more }: Parts & { survey: Survey }): VNode {
 
 /** The requests that the filter lets through: are they answered, which are slow, and what do those share. */
 export function Dashboard(parts: Parts): VNode {
-  const { key, query, all, fit } = scope.value
-  const loaded = useLoad(`${key} ${all} ${fit}`, (signal) => loadSurvey(scope.value, signal))
+  const { key, query, all, entry, fit } = scope.value
+  const loaded = useLoad(`${key} ${all} ${entry} ${fit}`, (signal) => loadSurvey(scope.value, signal))
   const isEmpty = loaded.data?.storedSpans === 0
   return (
     <>

@@ -15,7 +15,15 @@ export const matchedValues = (trace: FoundTrace, column: string): string =>
 export const valuesOf = (trace: FoundTrace, column: string): string =>
   matchedValues(trace, column) || (trace.rootValues?.get(column) ?? '')
 
-export const traceName = (trace: FoundTrace): string => trace.rootName || trace.spans[0]?.name || trace.id
+/** Both are empty while the root has not arrived. */
+export const endpointOf = ({
+  endpoint,
+  rootService,
+  rootName,
+}: FoundTrace): { service: string; name: string } => endpoint ?? { service: rootService, name: rootName }
+
+export const traceName = (trace: FoundTrace): string =>
+  endpointOf(trace).name || trace.spans[0]?.name || trace.id
 
 /** The first digits, without the zeros that pad an ID of 64 bits. */
 export const shortId = (id: string): string => id.replace(/^0{16}/, '').slice(0, 8)

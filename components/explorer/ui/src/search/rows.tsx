@@ -8,7 +8,7 @@ import { Wrapped } from '../parts/elided'
 import { Icon } from '../parts/icon'
 import { change } from '../route'
 import { absence } from '../tenants'
-import { matchedValues, shortId, traceName, valuesOf } from './columns'
+import { endpointOf, matchedValues, shortId, traceName, valuesOf } from './columns'
 import { mainSpan, traceLink } from './links'
 
 function Services({ trace }: { trace: FoundTrace }): VNode {
@@ -151,12 +151,12 @@ export function Rows(props: {
                 {clock(trace.startMs)}
               </label>
             </td>
-            <td class={`named ${serviceClass(trace.rootService)}`}>
+            <td class={`named ${serviceClass(endpointOf(trace).service)}`}>
               <a class="root" href={traceLink(trace)}>
                 <Wrapped text={traceName(trace)} />
               </a>{' '}
               <span class="muted">
-                {trace.rootService || (trace.rootName || trace.isArriving ? '' : `root ${absence()}`)}
+                {endpointOf(trace).service || (trace.rootName || trace.isArriving ? '' : `root ${absence()}`)}
               </span>{' '}
               <Arriving trace={trace} />
             </td>

@@ -4,6 +4,7 @@ import { duration, timestamp } from '../format'
 import { useWidth } from '../parts/size'
 import { logTicks, timeTicks } from '../parts/ticks'
 import type { Range } from '../range'
+import { traceName } from './columns'
 import { traceLink } from './links'
 
 const HEIGHT = 150
@@ -53,7 +54,7 @@ export function Scatter({ traces, range }: { traces: FoundTrace[]; range: Range 
             const [cx, cy] = [x(trace.startMs), y(trace.duration)]
             return (
               <a key={trace.id} href={traceLink(trace)} tabindex={-1}>
-                <title>{`${trace.rootName || trace.spans[0]?.name}: ${duration(trace.duration)}, ${timestamp(trace.startMs)}`}</title>
+                <title>{`${traceName(trace)}: ${duration(trace.duration)}, ${timestamp(trace.startMs)}`}</title>
                 {trace.errorCount > 0 ? (
                   <path class="cross" d={`M${cx - 4} ${cy - 4}l8 8m0-8l-8 8`} />
                 ) : (

@@ -5,17 +5,17 @@ import { BOOKKEEPING_NAMES, CONNECT_NAMES, POOL_WAIT_PATTERNS } from './table'
 const patternOf = (names: string[]): string =>
   names.map((name) => plainPattern(name).replace('\\*', '.*')).join('|')
 
-/** The literal of a pattern for the names of spans that only open a connection. */
-export const CONNECTS: string = quote(patternOf(CONNECT_NAMES))
-
 const WAITS = patternOf([...CONNECT_NAMES, ...POOL_WAIT_PATTERNS])
 
 /** Whether a span of this name opens a connection, or waits for one of a pool. */
 export const isConnectionWait = (name: string): boolean => new RegExp(`^(?:${WAITS})$`).test(name)
 export const isBookkeeping = (name: string): boolean => BOOKKEEPING_NAMES.includes(name)
 
+/** The literal of a pattern for the names of both. */
+export const PREPARATIONS: string = quote(`${WAITS}|${patternOf(BOOKKEEPING_NAMES)}`)
+
 /** The spans of a database's client that are neither. */
-export const SENDS_STATEMENT: string = `name !~ ${quote(`${WAITS}|${patternOf(BOOKKEEPING_NAMES)}`)}`
+export const SENDS_STATEMENT: string = `name !~ ${PREPARATIONS}`
 
 /** The literal of a pattern for such spans outside of databases. There, `connect` or `Broker.getConnection` can be a real call. */
 export const NETWORK_WAITS: string = quote(

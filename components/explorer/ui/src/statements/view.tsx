@@ -44,7 +44,7 @@ export function Statements({ map, database }: { map: ServiceMap; database: MapNo
     }
   })
   const endpoints = useLoad(loaded.data?.key ?? null, (signal) =>
-    loadEndpoints(spans, loaded.data?.parts ?? [], range, signal),
+    loadEndpoints({ query: spans, calls, parts: loaded.data?.parts ?? [] }, range, signal),
   )
   const rows = (loaded.data?.groups ?? []).map((group): Row => {
     const own = endpoints.data?.get(group.key)
