@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { Change } from './api'
-import { inOrder, marksOf, without } from './timeline'
+import { inOrder, leftOut, marksOf, without } from './timeline'
 
 const change = (changedAt: number, more: Partial<Change> = {}): Change => ({
   changedAt,
@@ -37,4 +37,14 @@ test('a side is drawn without the times that were left out', () => {
     { start: 12, end: 15 },
     { start: 16, end: 20 },
   ])
+})
+
+test('time that is left out is noise, unless a listed change has it', () => {
+  const excluded = [10, 30, 50, 70].map((start) => ({ start, end: start + 5 }))
+  const shown = change(60, { earlier: [{ start: 11, end: 14 }] })
+  expect(leftOut(excluded, [shown, change(31, { endedAt: 34 })])).toEqual({
+    changes: excluded.slice(0, 2),
+    noise: 10,
+  })
+  expect(leftOut(excluded, [change(80)])).toEqual({ changes: [], noise: 20 })
 })

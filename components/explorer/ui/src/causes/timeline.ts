@@ -32,6 +32,20 @@ export const without = (range: Range, gaps: Range[]): Range[] =>
     [{ start: range.start, end: range.end }],
   )
 
+/** Divides the time that a comparison has left out into that of listed changes, and the seconds of noise. */
+export function leftOut(excluded: Range[], changes: Change[]): { changes: Range[]; noise: number } {
+  const listed = changes.flatMap(({ changedAt, endedAt = Infinity, earlier = [] }, i) =>
+    // The first is the change that is compared.
+    i === 0 ? earlier : [{ start: changedAt, end: endedAt }, ...earlier],
+  )
+  const isListed = ({ start, end }: Range): boolean =>
+    listed.some((one) => one.start < end && start < one.end)
+  return {
+    changes: excluded.filter(isListed),
+    noise: excluded.reduce((total, one) => total + (isListed(one) ? 0 : lengthOf(one)), 0),
+  }
+}
+
 /** The start of each change with its number in `all`; of the `shown` one also its earlier starts and its deploy. */
 export function marksOf(all: Change[], shown: Change, chart: Range): Mark[] {
   const marks = [

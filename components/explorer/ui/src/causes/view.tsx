@@ -18,6 +18,7 @@ import './causes.css'
 import { seconds, signed } from './parts'
 import { CriticalPath, Ranking } from './rows'
 import { readBaseline, readSides, writeBaseline } from './sides'
+import { leftOut } from './timeline'
 
 const EARLIER: [value: string, title: string][] = [
   ['', 'Before the change'],
@@ -109,6 +110,11 @@ function Verdict({ found, box }: { found: Causes; box: Box | null }): VNode {
   const [shown] = found.changes ?? []
   const deploys = shown ? [shown.deploy ?? []].flat() : (found.deploys ?? [])
   const earlier = shown?.earlier ?? []
+  const { changes, noise } = leftOut(excluded, found.changes ?? [])
+  const omitted = [
+    noise > 0 && `${seconds(noise)} of noise`,
+    changes.length > 0 && `other changes (${rangesText(changes)})`,
+  ].filter(Boolean)
   const queued = found.causes[0]?.findings.find(({ type }) => type === 'queue_time')
   const hasErrors = errorRatio > 0 || baselineErrorRatio > 0
   // A search for a change that finds none compares nothing.
@@ -135,7 +141,7 @@ function Verdict({ found, box }: { found: Causes; box: Box | null }): VNode {
         )}
         <p class="muted">
           {remarks}
-          {excluded.length > 0 && ` Left out because of other changes: ${rangesText(excluded)}.`}
+          {omitted.length > 0 && ` Left out: ${omitted.join(', and ')}.`}
         </p>
       </div>
       {hasSides && (

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { stepFor, type Chart } from '../api/metrics'
 import { lengthOf, type Range } from '../range'
 import { findActivity, fitted, timeOf } from './activity'
-import { findEnded, findNew } from './marks'
+import { beganToFail, findEnded, findNew } from './marks'
 
 const END = 1_800_000_017
 
@@ -95,4 +95,32 @@ test('requests that begin or end stand out, unless they are rare, periodic or re
     ['mail\0renamed', 1800],
   ])
   expect(findEnded(chart, 3600).map(({ name }) => name)).toEqual(['stopped'])
+})
+
+test('of services that stop together the busiest comes first, also if its last spans were lost', () => {
+  const times = Array.from({ length: 120 }, (_, i) => 30 * (i + 1))
+  const series = Object.entries({ stock: [20, 110], web: [60, 109], old: [500, 60] }).map(
+    ([service, [count = 0, end = 0]]) => ({
+      labels: { 'resource.service.name': service, kind: 'server' },
+      literals: {},
+      values: times.map((_, i) => (i < end ? count : 0)),
+    }),
+  )
+  expect(findEnded({ times, step: 30, series }, 3600).map(({ service }) => service)).toEqual([
+    'web',
+    'stock',
+    'old',
+  ])
+})
+
+test('a caller has begun to fail if its errors have tripled, and are enough to explain the silence', () => {
+  const errors = (counts: Record<string, number>) =>
+    Object.entries(counts).map(([service, value]) => ({
+      labels: { 'resource.service.name': service },
+      literals: {},
+      value,
+    }))
+  expect(beganToFail(errors({ flaky: 100 }), errors({ proxy: 300, flaky: 200, rare: 4 }), 75)).toEqual([
+    'proxy',
+  ])
 })

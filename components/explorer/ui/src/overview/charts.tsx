@@ -12,6 +12,7 @@ import { scope } from './scope'
 import type { Survey } from './survey'
 
 const Affected = lazyView(async () => (await import('../causes/affected')).Affected, 'small')
+const Lasting = lazyView(async () => (await import('./lasting-notice')).Lasting, 'hidden')
 
 function ChartCard(props: {
   title: string
@@ -51,12 +52,21 @@ export function Charts({ survey, marks }: { survey: Survey; marks: number[] }): 
   const rates = useLoad(key, (signal) => loadRates(survey, by, signal))
   const durations = useLoad(key, (signal) => loadDurations(survey, by, signal))
   const shared = { marks, loaded: rates, none: survey.all ? 'No spans' : 'No requests' }
+  const isLoaded = [rates, durations].every(({ loading, error }) => !loading && error === undefined)
   const hasErrors = survey.services.some(({ errors }) => errors > 0)
   const isOpen = hasErrors && route.value.params['affected'] === 'errors'
   const toggle = (): void => change({ affected: isOpen ? undefined : 'errors' })
   const failed = spansQuery(survey.requests, 'status = error')
   return (
     <>
+      {by.length === 0 && isLoaded && rates.data && durations.data && (
+        <Lasting
+          ratio={rates.data.ratio}
+          durations={durations.data}
+          step={survey.step}
+          what={survey.all ? 'spans' : 'requests'}
+        />
+      )}
       <div class="cards four">
         <ChartCard
           {...shared}

@@ -76,12 +76,13 @@ function Buttons({ heat, deploys }: { heat: Heat; deploys: Deploy[] }): VNode {
       {deploys.slice(0, DEPLOYS).map((deploy) => (
         <button
           type="button"
-          key={`${deploy.service} ${deploy.version}`}
+          key={`${deploy.service} ${deploy.version} ${deploy.at}`}
           class="deploy"
           title="Compares everything since then with everything before"
           onClick={() => since(deploy.at)}
         >
-          Since {deploy.service} {deploy.version}, {clock(deploy.at * 1000)}
+          Since {deploy.service} {deploy.isRollback && 'went back to '}
+          {deploy.version}, {clock(deploy.at * 1000)}
         </button>
       ))}
       <Since heat={heat} onPick={since} />

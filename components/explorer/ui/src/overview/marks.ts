@@ -1,4 +1,4 @@
-/** Finds endpoints that are new, and services and consumers that have fallen silent while their callers go on. */
+/** Finds endpoints that are new, and services and consumers that have fallen silent while their callers go on, or fail. */
 import {
   byClause,
   groupKey,
@@ -10,7 +10,7 @@ import {
   type Series,
   type Value,
 } from '../api/metrics'
-import { CALLER, groupCondition, isSet } from '../map/labels'
+import { amongServices, CALLER, groupCondition, isSet } from '../map/labels'
 import { withPort } from '../map/peers'
 import { metricsQuery, unweighted } from '../query'
 import { lengthOf, type Range } from '../range'
@@ -24,7 +24,7 @@ import type { Survey } from './survey'
 
 /** Above this number of endpoints, only whole services are looked at. */
 const MAX_ENDPOINTS = 500
-/** Each takes two or three short queries. */
+/** Each takes up to five short queries. */
 const MAX_SILENCES = 3
 /** So many requests must be missing from a time without any, or it may be chance. */
 const MISSING = 10
@@ -45,6 +45,8 @@ interface Handler {
 
 export interface Silence extends Handler {
   callers: string[]
+  /** They no longer call it, but have failed since, as a proxy does whose health check has removed it. */
+  callersFail: boolean
 }
 
 export interface Marks {
@@ -83,7 +85,7 @@ export function findNew(chart: Chart): Marks['began'] {
   )
 }
 
-/** The handlers whose requests stop long before `end`, the latest first. */
+/** The handlers whose requests stop long before `end`, the latest first. Of those that stop together, the busiest may have called the others. */
 export function findEnded(chart: Chart, end: number): Handler[] {
   const fieldsOf = ({ labels }: Series): string[] =>
     labels['kind'] === 'consumer' && 'name' in labels ? [...OPERATION, 'kind'] : [SERVICE, 'kind']
@@ -101,18 +103,28 @@ export function findEnded(chart: Chart, end: number): Handler[] {
         other.life.start > life.start &&
         Math.abs(other.life.start - life.end) <= Math.max(MINUTE, chart.step),
     )
-  return handlers
-    .filter((one) => isUnusual(end - one.life.end, one.life) && !isRenamed(one))
-    .sort((a, b) => b.life.end - a.life.end || b.life.spans - a.life.spans)
+  const ended = handlers.filter((one) => isUnusual(end - one.life.end, one.life) && !isRenamed(one))
+  const latest = Math.max(...ended.map(({ life }) => life.end))
+  const age = ({ life }: Handler): number => Math.floor((latest - life.end) / (LAG + chart.step))
+  return ended.sort((a, b) => age(a) - age(b) || b.life.spans - a.life.spans)
 }
 
-/** The services that sent a handler's last requests, and still send such spans shortly before `end`. */
+/** The services with at least `least` more failed requests `now` than `before`, and three times as many. */
+export function beganToFail(before: Value[], now: Value[], least: number): string[] {
+  const earlier = new Map(before.map(({ labels, value }) => [labels[SERVICE], value]))
+  return now.flatMap(({ labels: { [SERVICE]: service = '' }, value }) => {
+    const usual = earlier.get(service) ?? 0
+    return value >= Math.max(3 * usual, usual + least) ? service : []
+  })
+}
+
+/** The services that sent a handler's last requests, and shortly before `end` still send such spans, or else fail. */
 async function loadCallers(
   { condition, isConsumer, life }: Handler,
   step: number,
   end: number,
   signal: AbortSignal,
-): Promise<string[]> {
+): Promise<Pick<Silence, 'callers' | 'callersFail'>> {
   const count = async (spans: string, by: string[], range: Range): Promise<Value[]> =>
     (await instantQuery(`${spans} | count_over_time()${byClause(by)}`, range, signal)).filter(
       ({ value }) => value > 0,
@@ -123,32 +135,38 @@ async function loadCallers(
   const own = [...OPERATION, 'kind', ...targets]
   const by = [CALLER, 'parent:name', 'parent:kind', ...targets.map((field) => `parent.${field}`)]
   // A poll of the same service may be the parent of a consumer, but has not sent its message.
-  let senders = (
+  const parents = (
     await count(`{ ${condition} && (parent:kind = producer || ${CALLER} != ${SERVICE}) }`, by, last)
+  ).filter(({ labels }) => isSet(labels[CALLER]))
+  let senders = parents.map(({ literals }) =>
+    groupCondition(Object.fromEntries(own.map((field, i) => [field, literals[by[i] ?? ''] ?? '"nil"'])), own),
   )
-    .filter(({ labels }) => isSet(labels[CALLER]))
-    .map(({ literals }) =>
-      groupCondition(
-        Object.fromEntries(own.map((field, i) => [field, literals[by[i] ?? ''] ?? '"nil"'])),
-        own,
-      ),
-    )
   // Consumers that only link to their producers are matched by destination.
   if (isConsumer && senders.length === 0)
     senders = (await count(`{ ${condition} }`, DESTINATIONS, last)).flatMap(({ labels, literals }) => {
       const field = DESTINATIONS.find((one) => isSet(labels[one]))
       return field ? DESTINATIONS.map((one) => allOf('kind = producer', `${one} = ${literals[field]}`)) : []
     })
-  if (senders.length === 0) return []
+  if (senders.length === 0) return { callers: [], callersFail: false }
   // Another service may have taken over the calls. A message can have several consumers.
   const sent = `${isConsumer ? '' : `{ ${HANDLERS} } !< `}{ ${anyOf(fitting(senders, (one) => one))} }`
-  const callers = await count(sent, [SERVICE], {
-    start: Math.max(life.end, end - LAG - seconds),
-    end: end - LAG,
-  })
-  return sum(callers.map(({ value }) => value)) >= MISSING / 3
-    ? callers.map(({ labels }) => labels[SERVICE] ?? '')
-    : []
+  const now = { start: Math.max(life.end, end - LAG - seconds), end: end - LAG }
+  const callers = await count(sent, [SERVICE], now)
+  if (sum(callers.map(({ value }) => value)) >= MISSING / 3)
+    return { callers: callers.map(({ labels }) => labels[SERVICE] ?? ''), callersFail: false }
+  const services = amongServices(
+    SERVICE,
+    parents.map(({ labels }) => labels[CALLER] ?? ''),
+  )
+  if (isConsumer || !services) return { callers: [], callersFail: false }
+  const failed = `{ ${services} && (${HANDLERS}) && status = error }`
+  const [before, since] = await Promise.all([
+    count(failed, [SERVICE], { start: last.start - lengthOf(now), end: last.start }),
+    count(failed, [SERVICE], now),
+  ])
+  // A request may have called it several times.
+  const least = Math.max(MISSING / 3, (lengthOf(now) * life.spans) / lengthOf(life) / 4)
+  return { callers: beganToFail(before, since, least), callersFail: true }
 }
 
 /** One query that rollups can answer, unless some requests have ended. */
@@ -177,7 +195,7 @@ export async function loadMarks(
   const ended = await Promise.all(
     findEnded(chart, end)
       .slice(0, MAX_SILENCES)
-      .map(async (one) => ({ ...one, callers: await loadCallers(one, chart.step, end, signal) })),
+      .map(async (one) => ({ ...one, ...(await loadCallers(one, chart.step, end, signal)) })),
   )
   return { began: findNew(chart), silences: ended.filter(({ callers }) => callers.length > 0) }
 }

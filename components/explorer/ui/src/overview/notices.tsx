@@ -56,15 +56,16 @@ export function DataTime(props: { activity: Activity; rates?: boolean; charts?: 
   )
 }
 
-/** Requests that have ended, although they are still sent. */
+/** Requests that have ended, although they are still sent, or their callers fail without them. */
 export function Silences({ marks }: { marks: Marks | undefined }): VNode {
   return (
     <>
-      {marks?.silences.map(({ condition, service, name, isConsumer, life, callers }) => (
+      {marks?.silences.map(({ condition, service, name, isConsumer, life, callers, callersFail }) => (
         <p class="notice" key={condition}>
           <a href={serviceLink(service)}>{serviceName(service)}</a> has reported no{' '}
           {isConsumer ? 'messages' : 'requests'}
-          {name && ` in ${name}`} since {clock(life.end * 1000)}, but they are still sent by{' '}
+          {name && ` in ${name}`} since {clock(life.end * 1000)},{' '}
+          {callersFail ? 'and since then requests fail in' : 'but they are still sent by'}{' '}
           {callers.map(serviceName).join(', ')}.
         </p>
       ))}

@@ -85,6 +85,26 @@ test('a deploy is a new version of a service that had another', () => {
   expect(deploys({ ...together, times: [1, 2, 3], step: 1 })).toEqual([])
 })
 
+test.each<[string, Record<string, string>, string[]]>([
+  ['a rollback', { 1: 'xxxx....xxxx', 2: '....xxxx....' }, ['back to 1 at 8', '2 at 4']],
+  ['a rolling rollback', { 1: 'xxxx...xxxxx', 2: '...xxxxxx...' }, ['back to 1 at 7', '2 at 3']],
+  ['a canary that is removed', { 1: 'xxxxxxxxxxxx', 2: '....xxx.....' }, ['back to 1 at 7', '2 at 4']],
+  ['a canary with few spans', { 1: 'xxxxxxxxxxxx', 2: '..x..x..x...' }, ['2 at 2']],
+  ['a newer canary', { 1: 'xxxxxxxxxxxx', 2: '..xxx.......', 3: '.....xxxxxxx' }, ['3 at 5', '2 at 2']],
+])('the deploys of %s', (_, versions, expected) => {
+  const series = Object.entries(versions).map(([version, minutes]) => ({
+    labels: { 'resource.service.name': 'a', 'resource.service.version': version },
+    literals: {},
+    values: [...minutes].map((minute) => Number(minute === 'x')),
+  }))
+  const times = Array.from({ length: 12 }, (_, i) => 60 * (i + 1))
+  expect(
+    deploys({ times, step: 60, series }).map(
+      ({ version, at, isRollback }) => `${isRollback ? 'back to ' : ''}${version} at ${at / 60}`,
+    ),
+  ).toEqual(expected)
+})
+
 const value = (side: string, attribute: string, text: string, count: number): Value => ({
   labels: { __meta_type: side, [attribute]: text },
   literals: { __meta_type: `"${side}"`, [attribute]: `"${text}"` },
