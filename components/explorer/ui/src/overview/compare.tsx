@@ -1,15 +1,17 @@
+import { useSignal } from '@preact/signals'
 import type { VNode } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
 import { loadCounts } from '../api/figures'
-import { instantQuery, storedSpans } from '../api/metrics'
+import { instantQuery, storedSpans, type Value } from '../api/metrics'
 import { readSides } from '../causes/sides'
 import { CausesSummary } from '../causes/summary'
 import { clock, count, duration, percent } from '../format'
-import { Failure, IconButton } from '../parts/common'
+import { Failure, IconButton, Toggle } from '../parts/common'
 import { useLoad } from '../parts/load'
 import { ShareTable } from '../parts/share-table'
 import { addCondition, metricsQuery } from '../query'
-import { link } from '../route'
+import { link, route } from '../route'
+import { below, compareBelow } from './below'
 import { DifferenceRow, type Naming } from './difference-row'
 import { differences } from './differences'
 import { SERVICE, VERSION } from './groups'
@@ -49,11 +51,14 @@ export function Compare(props: { survey: Survey; box: Box; heat: Heat; onClose: 
     '',
     `compare(${filter}, ${VALUES}, ${box.from}000000000, ${box.to}000000000)`,
   )
-  const loaded = useLoad(key + query, async (signal) => {
-    const within = { start: Math.max(range.start, box.from), end: Math.min(range.end, box.to) }
-    const selected = within.start < within.end && conditions.reduce(addCondition, requests)
+  const within = { start: Math.max(range.start, box.from), end: Math.min(range.end, box.to) }
+  const inBox = conditions.reduce(addCondition, requests)
+  const [belowBox, belowAll] = within.start < within.end ? [below(inBox), below(requests)] : []
+  const wantsBelow = useSignal(false)
+  const compare = async (signal: AbortSignal, spans: string, counting: Promise<Value[]>) => {
+    const selected = within.start < within.end && spans
     const [series, stored, versions] = await Promise.all([
-      instantQuery(query, range, signal),
+      counting,
       weighted && selected ? storedSpans(selected, within, signal) : undefined,
       selected ? loadCounts(selected, [SERVICE, VERSION], within, signal) : [],
     ])
@@ -64,29 +69,41 @@ export function Compare(props: { survey: Survey; box: Box; heat: Heat; onClose: 
       return `${value || '(empty)'}${own.length > 0 ? ` of ${services.join(', ')}` : ''}`
     }
     return { ...differences(series, stored), stored, name }
+  }
+  const own = useLoad(key + query, (signal) => compare(signal, inBox, instantQuery(query, range, signal)))
+  // These queries relate spans, so they wait for a click.
+  const isBelow = wantsBelow.value && belowBox !== undefined && belowAll !== undefined
+  const deeper = useLoad(isBelow ? key + query : null, (signal) => {
+    const [some = '', every = ''] = [belowBox, belowAll]
+    return compare(signal, some, compareBelow({ some: [some, within], all: [every, range] }, VALUES, signal))
   })
-  const found = loaded.data
+  const loaded = isBelow ? deeper : own
+  const [totals, found] = [own.data, loaded.data]
   const section = useRef<HTMLElement>(null)
-  const loadedOnce = found !== undefined
+  const loadedOnce = totals !== undefined
   useEffect(() => {
     if (loadedOnce) section.current?.scrollIntoView({ block: 'nearest' })
   }, [loadedOnce, query])
   const words = all ? 'span' : 'request'
   const traces = conditions.reduce(addCondition, survey.spans)
   const time = { from: String(box.from * 1000), to: String(box.to * 1000) }
-  const causes = { ...scope.value.links, box: writeBox(box), spans: all ? 'all' : undefined }
+  const causes = {
+    ...scope.value.links,
+    box: writeBox(box),
+    spans: all ? 'all' : route.value.params['spans'],
+  }
   return (
     <section ref={section} class="card compare" aria-label="Comparison">
       <header>
         <h2>
-          {found ? `${about()}${count(Math.round(found.selected), words)} ` : ''}
+          {totals ? `${about()}${count(Math.round(totals.selected), words)} ` : ''}
           {boxText(box, heat)}
-          {found ? (
+          {totals ? (
             <span class="muted">
               {' '}
-              {found.selected > 0 && `(${percent(found.selected / (found.selected + found.others))}) `}
+              {totals.selected > 0 && `(${percent(totals.selected / (totals.selected + totals.others))}) `}
               compared with the other {about()}
-              {Math.round(found.others).toLocaleString('en')}
+              {Math.round(totals.others).toLocaleString('en')}
             </span>
           ) : (
             ''
@@ -101,12 +118,23 @@ export function Compare(props: { survey: Survey; box: Box; heat: Heat; onClose: 
         <IconButton icon="close" label="Close the comparison" onClick={onClose} />
       </header>
       <CausesSummary sides={readSides(causes, range)} version={key + query} />
+      {belowBox && (
+        <div class="choices" role="group" aria-label="Attributes of">
+          <span class="muted">Attributes of</span>
+          <Toggle on={!isBelow} onChange={() => (wantsBelow.value = false)}>
+            These {words}s
+          </Toggle>
+          <Toggle on={isBelow} onChange={() => (wantsBelow.value = true)}>
+            The spans below them
+          </Toggle>
+        </div>
+      )}
       {loaded.error !== undefined && !loaded.loading && <Failure error={loaded.error} retry={loaded.retry} />}
       {!found && loaded.loading && <p class="muted">Comparing…</p>}
       {found && found.list.length === 0 && (
         <p class="muted">
           {found.selected === 0
-            ? 'No spans are in this box.'
+            ? `No spans are ${isBelow ? 'below those ' : ''}in this box.`
             : 'They share nothing that the others do not have as often.'}
         </p>
       )}
@@ -122,7 +150,8 @@ export function Compare(props: { survey: Survey; box: Box; heat: Heat; onClose: 
               <DifferenceRow
                 key={`${item.attribute} ${item.value}`}
                 item={item}
-                selected={{ q: conditions.reduce(addCondition, requests), ...time }}
+                selected={{ q: inBox, ...time }}
+                isBelow={isBelow}
                 name={found.name}
               />
             ))}
@@ -130,7 +159,7 @@ export function Compare(props: { survey: Survey; box: Box; heat: Heat; onClose: 
           <p class="muted small">
             Shares are of the spans that have the attribute.{' '}
             {found.stored !== undefined &&
-              `They are estimated from ${count(found.stored, 'stored span')} in the box. `}
+              `They are estimated from ${count(found.stored, 'stored span')} ${isBelow ? 'below' : 'in'} the box. `}
             {found.list.length > SHOWN && `${found.list.length - SHOWN} smaller differences are left out.`}
           </p>
         </div>
