@@ -3,6 +3,7 @@ import { echoBounds, ECHOES, echoQuery } from './echoes'
 import { groupErrors } from './groups'
 import { probesOf, unconfirmed } from './handled'
 import { ADDED, OPERATION, TYPE, withLabels } from './labels'
+import { answersAt } from './peers'
 import { sourcesOf } from './sources'
 import { masked, template, templatePattern } from './template'
 
@@ -198,6 +199,14 @@ test('any two of seven exceptions are apart in some probe, and each is in one', 
   const places = candidates.map((one) => probes.map((some) => Number(some.includes(one))).join(''))
   expect(new Set([...places, '000']).size).toBe(8)
   expect(probesOf(candidates.slice(0, 1))).toHaveLength(1)
+})
+
+test('only a peer without a name of its own is looked up among server spans', () => {
+  expect(answersAt('10.0.0.7:2379').replaceAll('span.server.', '')).toBe(
+    'kind = server && (address = "10.0.0.7:2379" || (address = "10.0.0.7" && port = 2379))',
+  )
+  const peers = ['[fd00::7]:81', 'localhost:81', 'stock:81', 'localhost', 'stock', '']
+  expect(peers.filter((peer) => answersAt(peer))).toEqual(peers.slice(0, 2))
 })
 
 test('each span without an exception has one source', () => {

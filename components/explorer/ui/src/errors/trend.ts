@@ -11,9 +11,12 @@ import { failedQuery } from './count'
 import type { ErrorGroup } from './groups'
 import type { Exception } from './handled'
 import { isOfEvent, label, LOGGED, TYPE } from './labels'
+import { namePeer } from './peers'
 
 /** A query takes five fields. */
 const FIELDS = 5
+/** Status codes, and calls, that a row names. */
+export const NAMED = 3
 const [COMMON_CODES, RPC_CODES] = [ofSpan([...HTTP_STATUS, ...DATABASE_STATUS]), ofSpan(RPC_STATUS)]
 const HOSTS = ofSpan(HOST)
 const CALL_FIELDS = ['kind', 'name', ...HOSTS.flatMap(withPort)]
@@ -29,14 +32,13 @@ export interface Trend {
   codes: string[]
   /** For a group with a message, the operations and peers of its client spans: `GET → stock:8080`. */
   calls: string[]
+  /** The peer of a group without a message, with its service if that is known. */
+  peer: string
 }
 
-/** Empty unless they are client spans. */
-function callText(labels: Labels): string {
-  if (labels['kind'] !== 'client') return ''
+function peerOf(labels: Labels): string {
   const host = HOSTS.find((field) => isName(labels[field]))
-  const peer = host && peerName(withPort(host).map((field) => labels[field]))
-  return [labels['name'], peer].filter(Boolean).join(' → ')
+  return host ? peerName(withPort(host).map((field) => labels[field])) : ''
 }
 
 export async function loadTrend(
@@ -75,10 +77,17 @@ export async function loadTrend(
       .filter((key) => label(labels, key))
       .map((key) => codeText(key, label(labels, key))),
   )
+  const calls = largest.map(({ labels }) => labels).filter(({ kind }) => kind === 'client')
+  const peers = [...new Set([group.peer, ...calls.map(peerOf)])].filter(Boolean).slice(0, NAMED)
+  const names = await Promise.all(peers.map((peer) => namePeer(peer, range, signal)))
+  const named = (peer: string): string => names[peers.indexOf(peer)] ?? peer
+  const callText = (labels: Labels): string =>
+    [labels['name'], named(peerOf(labels))].filter(Boolean).join(' → ')
   return {
     counts,
+    peer: named(group.peer),
     codes: [...new Set(codes)],
-    calls: [...new Set(largest.map(({ labels }) => callText(labels)))].filter(Boolean),
+    calls: [...new Set(calls.map(callText))].filter(Boolean),
     lastSeen: { start: last - step, end: Math.min(range.end, last) },
     firstSeen: first > 0 ? (times[first] ?? 0) - step : undefined,
   }

@@ -23,14 +23,12 @@ import { ExampleLink } from './example'
 import { groupQuery, peersQuery, type ErrorGroup } from './groups'
 import { loadGroups, type ErrorGroups } from './load'
 import { masked } from './template'
-import { loadTrend } from './trend'
+import { loadTrend, NAMED } from './trend'
 import './errors.css'
 
 const ROWS = 100
 const BARS = 40
 const SERVICES = 10
-/** Status codes, and calls, that a row names. */
-const NAMED = 3
 
 /** A result with the filter and range that it belongs to. */
 interface Result extends ErrorGroups {
@@ -105,7 +103,7 @@ function Row({ group, result }: { group: ErrorGroup; result: Result }): VNode {
   )
   // A trend that is fitted to the data begins after the start of the range.
   const begin = loaded.data && range.start > result.activity.whole.start ? range.start : undefined
-  const { counts, firstSeen = begin, lastSeen, codes = [], calls = [] } = loaded.data ?? {}
+  const { counts, firstSeen = begin, lastSeen, codes = [], calls = [], peer = group.peer } = loaded.data ?? {}
   const { from, to } = route.value.params
   const open = useSignal(false)
   const services = useSignal(SERVICES)
@@ -115,7 +113,7 @@ function Row({ group, result }: { group: ErrorGroup; result: Result }): VNode {
       <tr ref={row}>
         <td class="error-message">
           <a href={link('search', { q: spans, from, to })} title="Show these traces">
-            <Message group={group} codes={group.code ? [group.code] : codes} />
+            <Message group={{ ...group, peer }} codes={group.code ? [group.code] : codes} />
           </a>
           {group.status && <p title="The most frequent status message">{shortened(group.status)}</p>}
           {calls.length > 0 && <p title="The calls that fail with it">{firstOf(calls)}</p>}
