@@ -28,5 +28,5 @@ if [ "$mode" != short ]; then
 fi
 case "$mode" in
   all) npm run test:browser ;;
-  short) npm run test:browser -- tests/jobs tests/overview tests/causes tests/errors tests/definitions tests/faults tests/map tests/trace tests/large tests/odd tests/server tests/login tests/restricted tests/sampling tests/binary tests/sizes ;;
+  short) npm run test:browser -- tests/jobs tests/overview tests/causes tests/errors tests/definitions tests/proxy tests/faults tests/map tests/trace tests/large tests/odd tests/server tests/login tests/restricted tests/sampling tests/binary tests/sizes ;;
 esac

@@ -72,7 +72,9 @@ test('polls and bookkeeping are no requests of a service', async () => {
       return endpoints[i] && (isHandler || (!parentSpanId && !name.startsWith('receive')))
     }),
   )
-  await texts(page.locator('.state b')).toEqual([`${handlers.length} requests`])
+  // A service that has nothing but database commands is judged by them.
+  const commands = requests.filter(([root]) => root?.attributes?.['db.system.name'])
+  await texts(page.locator('.state b')).toEqual([`${handlers.length + commands.length} requests`])
 })
 
 test('the map has an edge for each call', async () => {
@@ -81,12 +83,9 @@ test('the map has an edge for each call', async () => {
     const answered = all('call')
     // An address at which a service has answered is that service.
     const others = all('unanswered').filter((call) => !answered.includes(call.replace(/\.test$/, '')))
-    return [...answered, ...others].map((call) =>
-      call
-        .split(' -> ')
-        .map((name) => own(name, i))
-        .join(' '),
-    )
+    const ends = [...answered, ...others].map((call) => call.split(' -> ').map((name) => own(name, i)))
+    // A message has an edge to its queue, and one from it.
+    return all('span').join().includes('kind=producer') ? ends.flat() : ends.map((both) => both.join(' '))
   })
   const rows = page.getByRole('region', { name: 'Connections' }).locator('tbody tr')
   await expect

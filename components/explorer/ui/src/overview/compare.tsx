@@ -11,11 +11,13 @@ import { useLoad } from '../parts/load'
 import { ShareTable } from '../parts/share-table'
 import { addCondition, metricsQuery } from '../query'
 import { link, route } from '../route'
+import { HANDLERS } from '../semconv/conditions'
 import { below, compareBelow } from './below'
 import { DifferenceRow, type Naming } from './difference-row'
 import { differences } from './differences'
 import { SERVICE, VERSION } from './groups'
 import { boxConditions, writeBox, type Box, type Heat } from './heat'
+import { countReplicas, oddReplicas } from './replicas'
 import { about, scope } from './scope'
 import type { Survey } from './survey'
 
@@ -73,9 +75,20 @@ export function Compare(props: { survey: Survey; box: Box; heat: Heat; onClose: 
   const own = useLoad(key + query, (signal) => compare(signal, inBox, instantQuery(query, range, signal)))
   // These queries relate spans, so they wait for a click.
   const isBelow = wantsBelow.value && belowBox !== undefined && belowAll !== undefined
-  const deeper = useLoad(isBelow ? key + query : null, (signal) => {
+  const deeper = useLoad(isBelow ? key + query : null, async (signal) => {
     const [some = '', every = ''] = [belowBox, belowAll]
-    return compare(signal, some, compareBelow({ some: [some, within], all: [every, range] }, VALUES, signal))
+    const [spans, ofBox, ofAll] = await Promise.all([
+      compare(signal, some, compareBelow({ some: [some, within], all: [every, range] }, VALUES, signal)),
+      countReplicas(below(inBox, HANDLERS) ?? '', within, signal),
+      countReplicas(below(requests, HANDLERS) ?? '', range, signal),
+    ])
+    const replicas = oddReplicas(ofBox, ofAll)
+    const rest = spans.list.filter((item) =>
+      replicas.every(({ attribute, value }) => attribute !== item.attribute || value !== item.value),
+    )
+    const name: Naming = (item) =>
+      'service' in item ? `${item.value}, among the requests of ${item.service}` : spans.name(item)
+    return { ...spans, list: [...replicas, ...rest], name }
   })
   const loaded = isBelow ? deeper : own
   const [totals, found] = [own.data, loaded.data]
@@ -119,7 +132,7 @@ export function Compare(props: { survey: Survey; box: Box; heat: Heat; onClose: 
       </header>
       <CausesSummary sides={readSides(causes, range)} version={key + query} />
       {belowBox && (
-        <div class="choices" role="group" aria-label="Attributes of">
+        <div class="row-of-buttons" role="group" aria-label="Attributes of">
           <span class="muted">Attributes of</span>
           <Toggle on={!isBelow} onChange={() => (wantsBelow.value = false)}>
             These {words}s
@@ -146,9 +159,9 @@ export function Compare(props: { survey: Survey; box: Box; heat: Heat; onClose: 
           aria-label="Differences"
         >
           <ShareTable>
-            {found.list.slice(0, SHOWN).map((item) => (
+            {found.list.slice(0, SHOWN).map((item, i) => (
               <DifferenceRow
-                key={`${item.attribute} ${item.value}`}
+                key={`${i} ${item.attribute} ${item.value}`}
                 item={item}
                 selected={{ q: inBox, ...time }}
                 isBelow={isBelow}
