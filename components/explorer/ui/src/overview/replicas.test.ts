@@ -4,7 +4,10 @@ import { oddReplicas } from './replicas'
 
 const counts = (instances: Record<string, number>): Value[] =>
   Object.entries(instances).map(([instance, value]) => {
-    const labels = { 'resource.service.name': instance.slice(0, -2), 'resource.service.instance.id': instance }
+    const labels = {
+      'resource.service.name': instance.slice(0, -2),
+      'resource.service.instance.id': instance,
+    }
     return { labels, literals: labels, value }
   })
 

@@ -15,7 +15,11 @@ export interface Replica extends Difference {
 }
 
 export const countReplicas = (requests: string, range: Range, signal: AbortSignal): Promise<Value[]> =>
-  instantQuery(metricsQuery(requests, '', `count_over_time()${byClause([SERVICE, ...FIELDS])}`), range, signal)
+  instantQuery(
+    metricsQuery(requests, '', `count_over_time()${byClause([SERVICE, ...FIELDS])}`),
+    range,
+    signal,
+  )
 
 /** The values that have more of their service's requests among `some` than among the rest of `all`, the clearest first. */
 export function oddReplicas(some: Value[], all: Value[]): Replica[] {
