@@ -4,8 +4,21 @@ import { RECEIVE_OPERATIONS } from './table'
 
 // These two lists are those of core/semconv.
 const ROUTELESS_NAMES = [
-  ...['GET', 'HEAD', 'POST', 'PUT', 'DELETE', 'OPTIONS', 'TRACE', 'PATCH', 'QUERY', 'HTTP'],
-  ...['handler', 'ingress', 'EntryPoint', 'kong', 'HAProxy session'],
+  'GET',
+  'HEAD',
+  'POST',
+  'PUT',
+  'DELETE',
+  'OPTIONS',
+  'TRACE',
+  'PATCH',
+  'QUERY',
+  'HTTP',
+  'handler',
+  'ingress',
+  'EntryPoint',
+  'kong',
+  'HAProxy session',
 ]
 const LONG_POLL_SUFFIXES = [
   'Subscriber/Pull',
