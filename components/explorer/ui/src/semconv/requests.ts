@@ -1,31 +1,6 @@
 /** The names of spans that have no route, or are no requests. */
 import { plainPattern, quote } from '../traceql'
-import { RECEIVE_OPERATIONS } from './table'
-
-// These two lists are those of core/semconv.
-const ROUTELESS_NAMES = [
-  'GET',
-  'HEAD',
-  'POST',
-  'PUT',
-  'DELETE',
-  'OPTIONS',
-  'TRACE',
-  'PATCH',
-  'QUERY',
-  'HTTP',
-  'handler',
-  'ingress',
-  'EntryPoint',
-  'kong',
-  'HAProxy session',
-]
-const LONG_POLL_SUFFIXES = [
-  'Subscriber/Pull',
-  'Subscriber/StreamingPull',
-  'PollActivityTaskQueue',
-  'PollWorkflowTaskQueue',
-]
+import { LONG_POLL_SUFFIXES, RECEIVE_OPERATIONS, ROUTELESS_NAMES } from './table'
 
 const WITHOUT_ROUTE = `(HTTP )?(${ROUTELESS_NAMES.map(plainPattern).join('|')})|[^/]*/\\*`
 const LONG_POLL = `.*(${LONG_POLL_SUFFIXES.map(plainPattern).join('|')})`
