@@ -7,6 +7,8 @@ const {
   BOOKKEEPING_NAMES: _bookkeeping,
   OPENTRACING_ERROR_EVENT: _ofOpenTracing,
   CONNECT_NAMES: _connects,
+  LONG_POLL_SUFFIXES: _polls,
+  ROUTELESS_NAMES: _routeless,
   POOL_WAIT_PATTERNS: _waits,
   RECEIVE_OPERATIONS: _operations,
   REQUEST_KINDS: _kinds,
