@@ -109,7 +109,7 @@ impl Instances {
     /// Whether no heartbeat at all has changed for half of the timeout, as when this process has lost gossip or the key-value store.
     pub fn is_stale(&self) -> bool {
         let is_old = |sighting: &Sighting| sighting.at.elapsed() > self.timeout / 2;
-        !self.timeout.is_zero() && self.sightings.values().all(is_old)
+        !self.timeout.is_zero() && !self.sightings.is_empty() && self.sightings.values().all(is_old)
     }
 
     /// Whether the two differ in more than signs of life.

@@ -44,6 +44,14 @@ pub fn clock_skew(seconds: i64) {
     skew.set(seconds);
 }
 
+pub fn stale_ring(is_stale: bool) {
+    let stale = gauge(
+        "vivace_ring_stale",
+        "1 while no live store's heartbeat has changed for half of the heartbeat timeout. Queries then ask all live stores of the last copy of the ring.",
+    );
+    stale.set(is_stale.into());
+}
+
 pub fn partitions(ring: &PartitionRing) {
     let counts = gauge_vec(
         "tempo_partition_ring_partitions",

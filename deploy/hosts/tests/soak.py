@@ -144,7 +144,8 @@ def main(folder):
         wait("all requests succeed", lambda: history.is_steady(history.began + 20), 90)
     finally:
         say(describe([event for event in history.since(0) if event.outcome != "ok"], history.began).strip("\n"))
-    assert not deployment.log_lines("no follower of a Kafka partition is reachable"), "a healthy start has logged a warning"
+    for warning in "no follower of a Kafka partition is reachable", "no heartbeat of any live store":
+        assert not deployment.log_lines(warning), f"a healthy start has logged: {warning}"
     rounds = [(len(chosen), run_round(deployment, history, chosen)) for chosen in plan(deployment, random.Random(f"{seed} {NAME}"))]
     check_the_end(deployment, history, len(rounds))
     outcomes = collections.Counter(event.outcome for event in history.events)

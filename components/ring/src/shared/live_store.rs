@@ -5,11 +5,10 @@ use std::sync::atomic::Ordering::Relaxed;
 use vivace_shards::side;
 
 use super::Shared;
-use crate::desc::{Desc as _, Instance, PartitionRingDesc, RingDesc};
+use crate::desc::{Instance, PartitionRingDesc, RingDesc};
 use crate::error::Error;
 use crate::lifecycle::{self, HeartbeatOutcome};
 use crate::limits::{LEAVE, LIFECYCLE_TICK, PARTITION_WAIT};
-use crate::metrics;
 use crate::tokens;
 use crate::world::now;
 
@@ -80,7 +79,7 @@ impl Shared {
         }
         loop {
             self.world.sleep(self.heartbeat_period).await;
-            metrics::instances(RingDesc::KEY, &self.live_stores(), now());
+            self.report_instances(&self.live_stores());
             if let Err(error) = self.beat().await {
                 self.trouble.log(|suppressed| {
                     tracing::warn!(

@@ -53,6 +53,7 @@ pub struct Shared {
     taken: SharedThrottle,
     skewed_since: Watched<Option<Instant>>,
     skew_warnings: SharedThrottle,
+    stale_warnings: SharedThrottle,
 }
 
 impl Shared {
@@ -88,6 +89,7 @@ impl Shared {
             taken: SharedThrottle::per_minute(1),
             skewed_since: Watched::default(),
             skew_warnings: SharedThrottle::per_minute(1),
+            stale_warnings: SharedThrottle::per_minute(1),
             world: world.clone(),
         });
         let [one, two, three, four, five, six] = std::array::from_fn(|_| Arc::clone(&shared));
@@ -196,11 +198,25 @@ impl Shared {
     fn show_instances(&self, desc: RingDesc) {
         let instances = (self.live_stores()).updated(desc, self.heartbeat_timeout, now());
         self.report_clock_skew(instances.clock_skew().unwrap_or(0));
-        metrics::instances(RingDesc::KEY, &instances, now());
+        self.report_instances(&instances);
         let is_same = instances.is_same(&self.live_stores());
         self.live_stores.set(Arc::new(instances));
         if !is_same {
             self.tell_change();
+        }
+    }
+
+    fn report_instances(&self, instances: &Instances) {
+        metrics::instances(RingDesc::KEY, instances, now());
+        let is_stale = instances.is_stale();
+        metrics::stale_ring(is_stale);
+        if is_stale {
+            self.stale_warnings.log(|suppressed| {
+                tracing::warn!(
+                    suppressed,
+                    "no heartbeat of any live store arrives; using the last copy of the ring; check the live stores, and the connection to gossip or the key-value store"
+                );
+            });
         }
     }
 

@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use vivace_kafka::sim::Route;
+use vivace_shards::metrics;
 use vivace_shards::time::Instant;
 use vivace_testkit::seeds;
 
@@ -194,7 +195,11 @@ fn followers_that_were_never_reachable_make_no_answer_partial() -> Result {
 /// To the query frontend, this looks as if it had lost gossip or the key-value store.
 #[test]
 fn live_stores_are_asked_although_no_heartbeat_arrives() -> Result {
+    if vivace_testkit::child::ran_in_own_process() {
+        return Ok(());
+    }
     let cluster = started(0)?;
+    assert!(metrics::render().contains("\nvivace_ring_stale 0"));
     for live_store in cluster.named("live-store") {
         cluster.kill(live_store);
         let usual = "heartbeat_period: 2s, heartbeat_timeout: 10s";
@@ -206,6 +211,7 @@ fn live_stores_are_asked_although_no_heartbeat_arrives() -> Result {
     let (_, refused) = cluster.answers();
     cluster.under_load(|| cluster.go_on(OBSERVED))?;
     assert_eq!(cluster.answers().1, refused, "{}", cluster.last_refusal());
+    assert!(metrics::render().contains("\nvivace_ring_stale 1"));
     Ok(())
 }
 
