@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use vivace_shards::disk::sim::Operation;
+use vivace_shards::disk::sim::{Effect, Fault, Operation};
 use vivace_shards::time::sleep;
 use vivace_storage::sim::Faults;
 use vivace_testkit::seeds;
@@ -77,6 +77,19 @@ fn start(seed: u64, shards: usize, settings: Settings) -> Result<World> {
     server.configure(|_| format!("{CONFIG}{}", settings.config("")));
     cluster.members = vec![server];
     World::start(cluster, settings, 1, None)
+}
+
+/// The segments of one of the two logs of sampling.
+fn contents(world: &World, log: &str) -> Vec<Vec<u8>> {
+    let disk = world.disk(&world.cluster.members[0]);
+    let folder = format!("{FOLDER}/{log}");
+    let files = disk.names(folder.as_ref()).into_iter().flat_map(|name| {
+        let partition = format!("{folder}/{name}");
+        let names = disk.names(partition.as_ref()).into_iter();
+        let segments = names.filter(|name| name.starts_with("segment-"));
+        segments.map(move |name| format!("{partition}/{name}"))
+    });
+    Vec::from_iter(files.filter_map(|file| disk.contents(file.as_ref())))
 }
 
 fn refuse_all(world: &World) {
@@ -243,6 +256,47 @@ fn a_sampler_reports_no_lag_right_after_a_short_restart() -> Result {
     })
 }
 
+/// The backlog needs several steps, which all have the time of the restart.
+#[test]
+fn a_crash_while_a_sampler_catches_up_hides_no_lag() -> Result {
+    let settings = Settings {
+        wait: 20,
+        ..Settings::USUAL
+    };
+    let world = start(7, 1, settings)?;
+    let (cluster, server) = (&world.cluster, &world.cluster.members[0]);
+    world.books().padding = 400_000;
+    for _ in 0..45 {
+        world.begin(Kind::Error)?;
+    }
+    cluster.kill(server);
+    world.go_on(Duration::from_secs(40))?;
+    let before = contents(&world, "decisions");
+    cluster.start(server);
+    while contents(&world, "decisions") == before {
+        cluster.sim.run_for(Duration::from_millis(1))?;
+    }
+    // Until the first step is synced.
+    cluster.sim.run_for(Duration::from_millis(2))?;
+    cluster.kill(server);
+    // Queries are served before the next step is logged.
+    world.disk(server).inject(Fault {
+        path: "decisions/partition-00000/segment-".to_owned(),
+        operation: Operation::Write,
+        effect: Effect::Delay(Duration::from_secs(2)),
+        per_million: 1_000_000,
+        times: u64::MAX,
+    });
+    cluster.start(server);
+    for _ in 0..10 {
+        world.go_on(Duration::from_millis(500))?;
+        let clients = world.clients.clone();
+        world.call(async move { clients.search_once().await })?;
+    }
+    world.disk(server).clear_faults();
+    world.verify().map(drop)
+}
+
 #[test]
 fn pins_survive_crashes() -> Result {
     sequences::pinned_traces_are_whole(&start(5, 2, Settings::USUAL)?, NAME)
@@ -256,16 +310,9 @@ fn nothing_brings_redacted_traces_back() -> Result {
 #[test]
 fn dropped_traces_leave_the_disk() -> Result {
     let world = start(3, 1, Settings::USUAL)?;
-    let server = &world.cluster.members[0];
     let has_spans = || {
-        let (disk, folder) = (world.disk(server), format!("{FOLDER}/spans"));
-        let files = disk.names(folder.as_ref()).into_iter().flat_map(|name| {
-            let partition = format!("{folder}/{name}");
-            let names = disk.names(partition.as_ref()).into_iter();
-            names.map(move |name| format!("{partition}/{name}"))
-        });
-        let mut contents = files.filter_map(|file| disk.contents(file.as_ref()));
-        contents.any(|bytes| memchr::memmem::find(&bytes, &[b' '; 500]).is_some())
+        let files = contents(&world, "spans");
+        (files.iter()).any(|bytes| memchr::memmem::find(bytes, &[b' '; 500]).is_some())
     };
     world.books().padding = 500;
     world.begin(Kind::Ordinary)?;

@@ -92,6 +92,8 @@ pub struct Books {
     pub requests: Vec<Request>,
     /// `decision.wait`.
     pub wait: Duration,
+    /// A complete lookup may lack the spans of this last period, as after a change of Kafka's leader.
+    pub lookup_delay: Duration,
     /// Of what is sent now.
     pub conditions: Conditions,
     /// Everything that was sent in earlier rounds has been verified.

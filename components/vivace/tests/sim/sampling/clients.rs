@@ -266,11 +266,18 @@ impl Clients {
 
     /// What a whole search finds is not behind. Returns whether it was whole.
     pub async fn search_once(&self) -> Result<bool> {
-        let Ok(stored) = stored().await? else {
-            return Ok(false);
+        Ok(self.search(Duration::ZERO).await?.is_ok())
+    }
+
+    /// A complete search may lack only the spans of the last `delay`.
+    pub async fn search(&self, delay: Duration) -> Result<Heard<()>> {
+        let horizon = Instant::now() - delay;
+        let stored = match stored().await? {
+            Ok(stored) => stored,
+            Err(why) => return Ok(Err(why)),
         };
-        match self.books.borrow().judge(&stored, true)? {
-            None => Ok(true),
+        match self.books.borrow().judge_until(horizon, &stored, true)? {
+            None => Ok(Ok(())),
             Some(why) => Err(format!("a search is not partial, but {why}").into()),
         }
     }

@@ -4,6 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use vivace_shards::time::Instant;
+
 use super::books::{Books, Kind, PLAIN, Span, Trace, UNSAMPLED, is_within};
 use crate::common::{Result, hex};
 
@@ -62,6 +64,19 @@ impl Books {
 
     /// `is_deduplicated`: else it is what an endpoint has received.
     pub fn judge(&self, stored: &Stored, is_deduplicated: bool) -> Result<Pending> {
+        self.judge_until(Instant::now(), stored, is_deduplicated)
+    }
+
+    /// A span may be missing if it, or a reason to keep its trace, was acknowledged after `horizon`.
+    pub fn judge_until(
+        &self,
+        horizon: Instant,
+        stored: &Stored,
+        is_deduplicated: bool,
+    ) -> Result<Pending> {
+        let is_due = |span: &Span| {
+            (self.requests[span.request].acknowledged).is_some_and(|at| at <= horizon)
+        };
         if let Some((stranger, _)) = stored.range(self.spans.len()..).next() {
             return Err(format!("span {stranger} was never sent").into());
         }
@@ -70,9 +85,10 @@ impl Books {
             for &number in &fate.trace.spans {
                 let span = &self.spans[number];
                 let about = |what: &str| format!("span {number} {what}: {}", fate.describe(stored));
+                let is_due = || is_due(span) && fate.reasons.iter().copied().all(is_due);
                 match stored.get(&number) {
                     Some(found) => fate.allows(span, found, is_deduplicated).map_err(about)?,
-                    None if fate.needs(span) && pending.is_none() => {
+                    None if fate.needs(span) && is_due() && pending.is_none() => {
                         pending = Some(about("is lost"))
                     }
                     None => {}
@@ -177,7 +193,12 @@ impl Fate<'_> {
         let conditions = &self.trace.conditions;
         let is_diverted = conditions.is_diverted && self.trace.tenant == PLAIN;
         let is_recent = self.trace.begun.elapsed() < RECENT && !conditions.is_cut && !is_diverted;
-        let is_safe = |span: &usize| is_recent && self.books.is_safe(&self.books.spans[*span]);
+        let is_safe = |span: &usize| {
+            let span = &self.books.spans[*span];
+            let acknowledged = self.books.requests[span.request].acknowledged;
+            let is_due = acknowledged.is_some_and(|at| at.elapsed() >= self.books.lookup_delay);
+            is_recent && is_due && self.books.is_safe(span)
+        };
         self.trace.spans.iter().copied().filter(is_safe).collect()
     }
 

@@ -8,6 +8,7 @@
 //! names, and says what happens in it; with `RUST_LOG=info` also what the processes log.
 
 mod lag;
+mod partial_failures;
 mod redaction;
 mod resends;
 mod sequences;
