@@ -407,7 +407,7 @@ impl<'s> Session<'s> {
                 self.read_until = self.read_until.max(time);
             }
         } else if is_overdue(time.abs_diff(self.partition.sampler.borrow().clock())) {
-            // Its decision wait starts at the sampler's clock, which a future time or an end in doubt has moved past the backlog.
+            // Its decision wait starts at the sampler's clock, which a future time or a deposed leader's end has moved past the backlog.
             self.overdue_below = offset + 1;
         }
     }
@@ -430,17 +430,15 @@ impl<'s> Session<'s> {
             });
         }
         let mut sampler = self.partition.sampler.borrow_mut();
-        if let Some(end) = self
-            .confirmation
-            .take_if(|end| end.offset <= sampler.lead())
-        {
+        let end = (self.confirmation).take_if(|end| end.offset <= sampler.lead());
+        let is_in_doubt = end.as_ref().is_some_and(|end| end.is_in_doubt);
+        if let Some(end) = end.filter(|end| !end.is_in_doubt) {
             sampler.advance(end.time);
-            if !end.is_in_doubt {
-                self.read_until = self.read_until.max(end.time);
-            }
+            self.read_until = self.read_until.max(end.time);
         }
-        // A copy without room gets no further until records are decided and deleted.
-        if self.partition.recent.arrivals.is_stalled.get()
+        // In these two cases the clock moves only as far as the waiting records need. At the present time, dropped spans would expire
+        // that an unread error brings back. A copy without room gets no further until records are decided and deleted.
+        if (is_in_doubt || self.partition.recent.arrivals.is_stalled.get())
             && let Some(due) = sampler.next_step(now).filter(|due| *due <= now)
         {
             sampler.advance(due);

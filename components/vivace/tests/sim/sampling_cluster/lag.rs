@@ -7,6 +7,7 @@ use vivace_testkit::{for_each_seed, seeds};
 
 use super::world::{Layout, SamplingCluster};
 use crate::common::Result;
+use crate::sampling::books::Kind;
 use crate::sampling::world::{SETTLED, Settings, World};
 
 #[test]
@@ -87,6 +88,25 @@ fn a_backlog_from_a_gateway_whose_clock_is_ahead_hides_no_lag() -> Result {
         search_for_ten_seconds(world)?;
         world.verify().map(drop)
     })
+}
+
+#[test]
+fn dropped_spans_do_not_expire_while_a_late_error_waits_at_the_new_leader() -> Result {
+    let cluster = SamplingCluster::start(0, Layout::Storing, Settings::USUAL)?;
+    let world = &cluster.world;
+    cluster.spans.replicate();
+    world.go_on(Duration::from_secs(70))?;
+    let trace = world.begin(Kind::Ordinary)?;
+    world.go_on(SETTLED)?;
+    let set_routes =
+        |route| (cluster.samplers()).for_each(|one| cluster.set_kafka_route(one, route));
+    set_routes(Route::ToOldLeader);
+    cluster.spans.depose_leader();
+    world.deliver(trace, Kind::Error)?;
+    world.go_on(Duration::from_secs(u64::from(world.settings.recent) + 30))?;
+    set_routes(Route::ToAll);
+    assert_eq!(world.verify()?[&0].weight, 0.0);
+    Ok(())
 }
 
 #[test]
