@@ -7,6 +7,7 @@ use vivace_shards::time::Instant;
 use vivace_sort::ColdSort;
 
 use crate::desc::{Instance, InstanceState, RingDesc};
+use crate::limits::STALE_RING_KEPT;
 
 /// Which live stores there are.
 #[derive(Clone, Debug, Default)]
@@ -106,10 +107,22 @@ impl Instances {
         }
     }
 
-    /// Whether no heartbeat at all has changed for half of the timeout, as when this process has lost gossip or the key-value store.
+    /// Whether most heartbeats have not changed for half of the timeout, as when this host has lost gossip or the key-value store.
+    /// The heartbeats of its own instances may still arrive.
     pub fn is_stale(&self) -> bool {
-        let is_old = |sighting: &Sighting| sighting.at.elapsed() > self.timeout / 2;
-        !self.timeout.is_zero() && !self.sightings.is_empty() && self.sightings.values().all(is_old)
+        let is_old = |sighting: &&Sighting| sighting.at.elapsed() > self.timeout / 2;
+        let old = self.sightings.values().filter(is_old).count();
+        !self.timeout.is_zero() && old * 2 > self.sightings.len()
+    }
+
+    /// For how long the instance counts as silent, for its removal. If most instances are silent, it is likelier that this host is
+    /// cut off, and it still needs their addresses. So their silence counts only after [`STALE_RING_KEPT`].
+    pub(crate) fn silent_for(&self, instance: &Instance) -> Duration {
+        let unchanged = self.unchanged_for(instance);
+        match unchanged > self.timeout && self.is_stale() {
+            true => unchanged.saturating_sub(STALE_RING_KEPT),
+            false => unchanged,
+        }
     }
 
     /// Whether the two differ in more than signs of life.
@@ -150,6 +163,35 @@ mod tests {
             sleep(timeout + Duration::from_secs(1)).await;
             assert_eq!(second.next_heartbeat("live", 700), 1001);
             assert!(!is_alive(&second, "live"));
+            Ok(())
+        });
+        run.unwrap();
+    }
+
+    #[test]
+    fn a_host_that_hears_only_a_minority_keeps_the_silent_instances_for_an_hour() {
+        let run = Sim::new(1).run(|| async {
+            let timeout = Duration::from_secs(60);
+            for (heard, waited, expected) in [
+                ("ab", Duration::ZERO, "cd"),
+                ("a", Duration::ZERO, ""),
+                ("a", STALE_RING_KEPT, "bcd"),
+            ] {
+                let (mut ring, mut seen) = (RingDesc::default(), Instances::default());
+                for (ids, now, pause) in [
+                    ("abcd", 1000, timeout * 3 + waited),
+                    (heard, 9000, timeout / 4),
+                ] {
+                    for id in ids.chars().map(String::from) {
+                        beat(&mut ring, &Instance::new(&id, &id, ""), timeout, now);
+                    }
+                    seen = seen.updated(ring.clone(), timeout, now);
+                    sleep(pause).await;
+                }
+                assert_eq!(seen.is_stale(), heard == "a");
+                let removed = forget_silent(&mut ring, timeout, 9015, |one| seen.silent_for(one));
+                assert_eq!(removed.concat(), expected);
+            }
             Ok(())
         });
         run.unwrap();

@@ -35,6 +35,9 @@ pub const EPOCHS: usize = 32;
 /// Longest routing snapshot. Kafka takes 4096 bytes of metadata by default.
 pub const SNAPSHOT_BYTES: usize = 1024;
 
+/// While most instances of a ring are silent, their removal is put off by this long.
+pub const STALE_RING_KEPT: Duration = Duration::from_secs(3600);
+
 /// Tries to change a value that others change too.
 pub const CHANGE_TRIES: u32 = 20;
 

@@ -47,7 +47,7 @@ pub fn clock_skew(seconds: i64) {
 pub fn stale_ring(is_stale: bool) {
     let stale = gauge(
         "vivace_ring_stale",
-        "1 while no live store's heartbeat has changed for half of the heartbeat timeout. Queries then ask all live stores of the last copy of the ring.",
+        "1 while most live stores' heartbeats have not changed for half of the heartbeat timeout. Queries then also ask live stores that seem unhealthy.",
     );
     stale.set(is_stale.into());
 }

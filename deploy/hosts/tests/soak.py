@@ -144,7 +144,7 @@ def main(folder):
         wait("all requests succeed", lambda: history.is_steady(history.began + 20), 90)
     finally:
         say(describe([event for event in history.since(0) if event.outcome != "ok"], history.began).strip("\n"))
-    for warning in "no follower of a Kafka partition is reachable", "no heartbeat of any live store":
+    for warning in "no follower of a Kafka partition is reachable", "the heartbeats of most live stores":
         assert not deployment.log_lines(warning), f"a healthy start has logged: {warning}"
     rounds = [(len(chosen), run_round(deployment, history, chosen)) for chosen in plan(deployment, random.Random(f"{seed} {NAME}"))]
     check_the_end(deployment, history, len(rounds))

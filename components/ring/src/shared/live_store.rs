@@ -107,7 +107,7 @@ impl Shared {
                 alive,
                 seen.next_heartbeat(&instance.id, now),
             );
-            lost = lifecycle::forget_silent(ring, alive, now, |one| seen.unchanged_for(one));
+            lost = lifecycle::forget_silent(ring, alive, now, |one| seen.silent_for(one));
             let is_written = !matches!(found, HeartbeatOutcome::Taken { .. }) || !lost.is_empty();
             Ok(is_written.then_some(()))
         });

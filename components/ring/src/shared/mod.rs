@@ -214,7 +214,7 @@ impl Shared {
             self.stale_warnings.log(|suppressed| {
                 tracing::warn!(
                     suppressed,
-                    "no heartbeat of any live store arrives; using the last copy of the ring; check the live stores, and the connection to gossip or the key-value store"
+                    "the heartbeats of most live stores have stopped; keeping them in the ring; check the live stores, and the connection to gossip or the key-value store"
                 );
             });
         }

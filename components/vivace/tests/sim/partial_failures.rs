@@ -6,6 +6,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
+use vivace_kafka::Kafka;
 use vivace_kafka::sim::Route;
 use vivace_shards::metrics;
 use vivace_shards::time::Instant;
@@ -212,6 +213,30 @@ fn live_stores_are_asked_although_no_heartbeat_arrives() -> Result {
     cluster.under_load(|| cluster.go_on(OBSERVED))?;
     assert_eq!(cluster.answers().1, refused, "{}", cluster.last_refusal());
     assert!(metrics::render().contains("\nvivace_ring_stale 1"));
+    Ok(())
+}
+
+/// The query frontend's ring never gets this partition.
+#[test]
+fn spans_in_a_partition_that_was_just_added_to_the_topic_make_results_partial() -> Result {
+    let cluster = started(0)?;
+    let frontend = any(&cluster, "query-frontend");
+    cluster.kill(frontend);
+    frontend.configure(|config| config.replace("blocklist_poll: 5s", "blocklist_poll: 5m"));
+    cluster.start(frontend);
+    cluster.go_on(RECOVERY)?;
+    assert!(cluster.search()?);
+    cluster.topic.add_partitions(1);
+    cluster.go_on(20 * SECOND)?;
+    let record = cluster.topic.records(0).remove(0).value;
+    let topic = cluster.topic.clone();
+    let is_over = cluster.client(cluster.reader, move || {
+        let (kafka, records) = (Kafka::simulated(topic.clone()), vec![record.clone()]);
+        async move { Ok(kafka.produce(1, "single-tenant", records).await.map(drop)?) }
+    });
+    cluster.wait_for(cluster.reader, &is_over)?;
+    let (_, body) = get(&cluster, "/api/search?q=%7B%7D&limit=1000")?;
+    assert!(body.contains("not in the partition ring"), "{body}");
     Ok(())
 }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::StreamExt as _;
-use futures_util::future::{Either, select, try_join_all};
+use futures_util::future::{Either, join, select, try_join_all};
 use futures_util::stream::FuturesUnordered;
 use vivace_block::Commits;
 use vivace_boxed::boxed;
@@ -42,6 +42,9 @@ const POLL_WAIT_BACKOFF: Duration = Duration::from_secs(30);
 /// How long a query waits for the live stores of a partition that has nothing for it.
 const IDLE_CHECK_WAIT: Duration = Duration::from_millis(500);
 
+/// By default, a partition takes spans at the earliest 20 s after its live store has started.
+const PARTITION_COUNT_INTERVAL: Duration = Duration::from_secs(10);
+
 /// Kafka's default `offsets.retention.minutes`.
 const OFFSETS_RETENTION: Duration = Duration::from_secs(7 * 86_400);
 
@@ -61,7 +64,7 @@ struct Inner {
     hedging_delay: Duration,
     /// When a query has last waited for a new blocklist in vain.
     waited_in_vain: Cell<Option<Instant>>,
-    _watching_leaders: Option<Task<()>>,
+    _watching_topic: Option<Task<((), ())>>,
 }
 
 /// Has the leaders of the ring's partitions checked.
@@ -71,6 +74,24 @@ async fn watch_leaders(kafka: Kafka, rings: Rings) {
         let ring = rings.partitions();
         kafka.watch_leaders(&Vec::from_iter(ring.partitions().map(|(number, _)| number)));
         changes.next().await;
+    }
+}
+
+/// Has the blocklist polled when the topic has grown. A ring that gets no updates lacks the new partition, and only the blocklist
+/// then tells queries that they miss its spans.
+async fn watch_partition_count(kafka: Kafka, blocklist: Arc<Blocklist>) {
+    let mut known = 0;
+    loop {
+        sleep(PARTITION_COUNT_INTERVAL).await;
+        let listed = blocklist.commits().offsets.len();
+        // Queries report an outage of Kafka.
+        if listed > 0
+            && let Ok(topic) = kafka.topic().await
+            && std::mem::replace(&mut known, topic.partitions) != topic.partitions
+            && topic.partitions as usize > listed
+        {
+            blocklist.request_poll();
+        }
     }
 }
 
@@ -85,8 +106,11 @@ impl LiveStores {
         let ring = &config.querier.partition_ring;
         // From the start: a broker that has never responded raises no doubt about a leader.
         let watching = kafka.clone().filter(|_| shard_id() == 0);
-        let watching =
-            watching.map(|kafka| spawn(Class::Background, watch_leaders(kafka, rings.clone())));
+        let watching = watching.map(|kafka| {
+            let leaders = watch_leaders(kafka.clone(), rings.clone());
+            let partitions = watch_partition_count(kafka, Arc::clone(&blocklist));
+            spawn(Class::Background, join(leaders, partitions))
+        });
         Self(Rc::new(Inner {
             ends: kafka.map(Ends::new),
             rings,
@@ -95,7 +119,7 @@ impl LiveStores {
             preferred_zone: ring.preferred_zone.clone(),
             hedging_delay: ring.hedging_delay.as_std(),
             waited_in_vain: Cell::new(None),
-            _watching_leaders: watching,
+            _watching_topic: watching,
         }))
     }
 
@@ -341,23 +365,21 @@ impl LiveStores {
         Some(all.filter(is_in_use).chain(ring.missing()).collect())
     }
 
-    /// The addresses of healthy owners, in the order in which they are asked. A stale ring does not tell who is healthy, so all
-    /// active owners are asked then. That is safe, since a live store checks that it has the requested offsets.
+    /// The addresses of healthy owners, in the order in which they are asked. A stale ring does not tell who is healthy, so without a
+    /// healthy owner all active ones are asked then. That is safe, since a live store checks that it has the requested offsets.
     fn owners(&self, partition: u32) -> Result<Vec<String>, TraceSourceError> {
         let (ring, instances) = (self.0.rings.partitions(), self.0.rings.instances());
         let now = i64::try_from(unix_nanos() / 1_000_000_000).unwrap_or(i64::MAX);
-        let is_stale = instances.is_stale();
+        let owners = ring.owners(partition).filter_map(|id| instances.get(id));
+        let (mut asked, silent): (Vec<_>, Vec<_>) = owners
+            .filter(|owner| owner.state == InstanceState::Active)
+            .partition(|owner| instances.is_alive(owner, now));
+        if asked.is_empty() && instances.is_stale() {
+            asked = silent;
+        }
         let mut zones: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-        for owner in ring.owners(partition) {
-            if let Some(instance) = instances.get(owner)
-                && (instances.is_healthy(instance, now)
-                    || is_stale && instance.state == InstanceState::Active)
-            {
-                zones
-                    .entry(&instance.zone)
-                    .or_default()
-                    .push(&instance.address);
-            }
+        for owner in asked {
+            zones.entry(&owner.zone).or_default().push(&owner.address);
         }
         let preferred = zones.remove(self.0.preferred_zone.as_str());
         let mut others: Vec<String> = zones.into_values().flatten().map(str::to_owned).collect();
