@@ -87,7 +87,7 @@ pub struct Cluster {
     /// A request to a group coordinator takes one of these before one of `places`.
     group_places: Arc<Semaphore>,
     lookup: Lookup,
-    other_clients: OtherClients,
+    other_clients: Arc<OtherClients>,
     known: Mutex<TopicInfo>,
     naming: Naming,
     /// The topic when it was looked at last, for readers.
@@ -102,13 +102,16 @@ pub struct Cluster {
 impl Cluster {
     pub fn new(config: &Config) -> Result<Self, Error> {
         let settings = Arc::new(Settings::new(config)?);
+        let other_clients = Arc::<OtherClients>::default();
         let service = Service::start({
-            let settings = Arc::clone(&settings);
+            let (settings, other_clients) = (Arc::clone(&settings), Arc::clone(&other_clients));
             move |thread| {
                 let topic = settings.topic.clone();
                 let make = move |sharing| {
                     let config = settings.consumer(sharing);
-                    settings.certified(|| new_client(&config, "consumer", &settings))
+                    let made = settings.certified(|| new_client(&config, "consumer", &settings));
+                    // Or it would follow a new leader seconds after the producers, and queries would fail for its lag.
+                    made.inspect(|client| other_clients.add(Arc::downgrade(client)))
                 };
                 Consumers::new(Box::new(make), settings::partitions, &topic, thread)
             }
@@ -127,7 +130,7 @@ impl Cluster {
             groups: Groups::default(),
             group_places: Arc::new(Semaphore::new(GROUP_REQUESTS)),
             lookup: Lookup::default(),
-            other_clients: OtherClients::default(),
+            other_clients,
             known: Mutex::default(),
             naming: Naming::default(),
             seen: tokio::sync::Mutex::default(),

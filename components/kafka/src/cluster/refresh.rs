@@ -24,7 +24,7 @@ impl<C: ConsumerContext> RefreshMetadata for BaseConsumer<C> {
     }
 }
 
-/// The clients that neither the leader check nor the recovery of stalled consumers uses.
+/// The clients that the leader check does not use.
 #[derive(Default)]
 pub struct OtherClients {
     clients: Mutex<Vec<Weak<dyn RefreshMetadata>>>,
@@ -47,7 +47,7 @@ impl Cluster {
         let OtherClients {
             clients,
             refreshing,
-        } = &self.other_clients;
+        } = &*self.other_clients;
         let (Ok(turn), Ok(side)) = (Arc::clone(refreshing).try_lock_owned(), side::handle()) else {
             return;
         };
