@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::select_all;
 use vivace_boxed::boxed;
 use vivace_shards::metrics::gauge;
 use vivace_shards::time::{Instant, sleep, unix_nanos};
@@ -14,6 +15,12 @@ use crate::{Document, NotRead, READ_EVERY, Redactions, VALID_FOR, age};
 
 /// Between two attempts of the first load.
 const RETRY: Duration = Duration::from_secs(1);
+/// A slow read is hedged twice before the copy expires, so that one slow request to the bucket fails no query.
+const READ_DELAYS: [Duration; 3] = [
+    Duration::ZERO,
+    Duration::from_secs(4),
+    Duration::from_secs(8),
+];
 
 struct Loader {
     redactions: Arc<Redactions>,
@@ -70,8 +77,18 @@ impl Redactions {
 
 impl Loader {
     async fn reload(&mut self) -> Result<(), BoxError> {
-        let began = Instant::now();
-        match stored::poll(&self.storage, self.version.as_ref()).await? {
+        // A lease counts from the start of the read that has answered.
+        let read_after = async |delay: Duration| {
+            sleep(delay).await;
+            let began = Instant::now();
+            (
+                began,
+                stored::poll(&self.storage, self.version.as_ref()).await,
+            )
+        };
+        let reads = READ_DELAYS.map(|delay| Box::pin(read_after(delay)));
+        let (began, read) = select_all(reads).await.0;
+        match read? {
             ConditionalGet::Unchanged => {}
             ConditionalGet::Absent => (self.document, self.version) = Default::default(),
             ConditionalGet::Changed(Ok(document), version) => {

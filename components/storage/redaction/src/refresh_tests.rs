@@ -89,6 +89,21 @@ fn a_copy_learns_of_other_processes_or_expires() {
 }
 
 #[test]
+fn a_copy_stays_valid_although_two_reads_hang() {
+    simulate(|storage, store| async move {
+        let known = Arc::<Redactions>::default();
+        let _reloading = Arc::clone(&known).load(storage, Arc::default(), true).await;
+        let hangs = Effect::Late(VALID_FOR * 10);
+        store.inject(Fault::new(Operation::Get, KEY, hangs, 2));
+        for _ in 0..30 {
+            sleep(MOMENT).await;
+            known.of("a")?;
+        }
+        Ok(())
+    });
+}
+
+#[test]
 fn only_queries_get_a_stale_copy_and_only_of_an_intact_object() {
     simulate(|storage, store| async move {
         redact(&storage, "a").await?;
