@@ -1,4 +1,4 @@
-//! Moves the producer, the lookup consumer and the clients of consumer groups away from a deposed broker.
+//! Moves the producer, the consumers and the clients of consumer groups away from a deposed or dead broker.
 //!
 //! Such a broker goes on naming itself as leader and as group coordinator, and librdkafka asks the broker that it has used last. The
 //! other brokers omit it from their metadata, and a client that gets one such response drops it and looks for its coordinator again.
