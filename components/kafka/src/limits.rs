@@ -73,8 +73,8 @@ pub const ENDS_WAITING: usize = 10_000;
 /// Orders that wait for the thread that serves the clients.
 pub const ORDERS: usize = 10_000;
 
-/// How often clients are looked at without a reason.
-pub const TICK: Duration = Duration::from_millis(100);
+/// How often clients are polled for logs and errors. Records wake the thread at once. At 100 ms this took a tenth of an idle cluster's CPU.
+pub const TICK: Duration = Duration::from_millis(250);
 
 /// How long a start waits for a broker.
 pub const OPEN_TIMEOUT: Duration = Duration::from_secs(60);
